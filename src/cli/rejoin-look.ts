@@ -7,7 +7,7 @@ import { isOtherHistory, isSettled } from '../core/ranking.js';
 import type { Observation, Registry } from '../core/types.js';
 import { openClient, queryWithDeadline } from '../postgres/connect.js';
 import { classifyFailure } from '../postgres/failure.js';
-import { type ObservationRow, observationOf, observeSql } from '../postgres/observation.js';
+import { observeBy } from '../postgres/look.js';
 import { lastValue, readConfigurationFile } from '../process/configuration-file.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 import { failureText } from './failure-text.js';
@@ -23,9 +23,8 @@ const askBoundMs = 5000;
 const pollMs = 200;
 
 async function look(client: pg.Client): Promise<Past> {
-  const ask = (withRegistry: boolean) =>
-    queryWithDeadline(client, observeSql(withRegistry), ['pgkeeper rejoin'], askBoundMs);
-  const { rows } = await ask(true).catch((error: unknown) => {
+  const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askBoundMs);
+  const observation = await ask(true).catch((error: unknown) => {
     // Not installed, or no right to read it.
     const { code } = error as { readonly code?: string };
     if (code === '42P01' || code === '3F000' || code === '42501') return ask(false);
@@ -38,7 +37,7 @@ async function look(client: pg.Client): Promise<Past> {
     askBoundMs,
   );
   const { major } = version.rows[0] as { readonly major: number };
-  return { observation: observationOf(rows[0] as ObservationRow), major };
+  return { observation, major };
 }
 
 /** A CommandFailure with the exit code for it where that server does not answer. */

@@ -3,7 +3,7 @@ import type pg from 'pg';
 import type { WitnessKey } from '../core/effects.js';
 import type { Observation } from '../core/types.js';
 import { queryWithDeadline } from '../postgres/connect.js';
-import { type ObservationRow, observationOf, observeSql } from '../postgres/observation.js';
+import { observeBy } from '../postgres/look.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -104,10 +104,7 @@ async function observe(
   witness: WitnessKey | null,
   deadlineMs: number,
 ): Promise<Pick<Answered, 'observation' | 'neighbours'>> {
-  if (witness === null) {
-    const { rows } = await queryWithDeadline(client, observeSql(withRegistry), ['pgkeeper'], deadlineMs);
-    return { observation: observationOf(rows[0] as ObservationRow) };
-  }
+  if (witness === null) return { observation: await observeBy(client, 'pgkeeper', withRegistry, deadlineMs) };
   const known = await queryWithDeadline(client, witnessTableSql, [], deadlineMs);
   const withRow = (known.rows[0] as { readonly known: boolean }).known;
   const values = witnessValues('pgkeeper', witness, withRow);

@@ -3,6 +3,7 @@ import type pg from 'pg';
 import type { WitnessKey } from '../core/effects.js';
 import type { Answer } from '../core/events.js';
 import type { Observation } from '../core/types.js';
+import { queryWithDeadline } from './connect.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { checkPid } from './votes.js';
@@ -83,7 +84,23 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
   if (row === undefined) throw new CommandError('speaks', 'the observation returned no row');
   checkPid(session, row.pid);
   session.isWritable = !row.in_recovery;
-  return withWholeRecords(session, observationOf(row.in_recovery ? { ...row, ...progress } : row));
+  return withWholeRecords(session, joined(progress, row));
+}
+
+/** The same look on a connection that is not kept. Rejects with PostgreSQL's error, or when one of its two statements takes `deadlineMs`. */
+export async function observeBy(
+  client: pg.Client,
+  applicationName: string,
+  withRegistry: boolean,
+  deadlineMs: number,
+): Promise<Observation> {
+  const progress = await queryWithDeadline(client, progressSql, [], deadlineMs);
+  const { rows } = await queryWithDeadline(client, observeSql(withRegistry), [applicationName], deadlineMs);
+  return joined(progress.rows[0] as Progress, rows[0] as ObservationRow);
+}
+
+function joined(progress: Progress, row: ObservationRow): Observation {
+  return observationOf(row.in_recovery ? { ...row, ...progress } : row);
 }
 
 /** Whoever has replayed every whole record has replayed everything: the rest of the last one may never come. */
