@@ -11,6 +11,7 @@ const addressKeywords = ['host', 'hostaddr', 'port'] as const;
 export function isSameVoter(a: Voter, b: Voter): boolean {
   if (a.name !== b.name || a.kind !== b.kind) return false;
   if (a.kind === 'witness') return a.identity?.token === b.identity?.token;
+  if (a.conninfo === b.conninfo) return true;
   return addressKeywords.every(
     (keyword) => keywordOf(a.conninfo, keyword) === keywordOf(b.conninfo, keyword),
   );
