@@ -40,7 +40,7 @@ const isLight =
 /** Clusters in which little hangs on when things happen: several at a time, with a longer T. In this order, the longest first. */
 const patient =
   `two-nodes rejoin slots planned-work pgbouncer witness clone commands behind-its-back rolling-upgrade
-  standbys boot adopt failover-by-hand missing-wal service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
+  standbys boot adopt failover-by-hand missing-wal archive service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
     /\s+/,
   );
 const placeOf = (file) => patient.indexOf(basename(file, '.test.js'));

@@ -135,6 +135,8 @@ export interface Observation {
   readonly waitsForWal: boolean;
   /** A standby whose replay stands still for a pause, a delay, or a query that needs what it would remove. */
   readonly replayHeldUp: boolean;
+  /** restore_command is set: as a standby it takes WAL from an archive, too. */
+  readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;
   readonly primaryConninfo: string;
   /** Highest epoch fought for that this server was told of: in primary_conninfo, or in the row of a witness; 0 = none. */

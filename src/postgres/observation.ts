@@ -84,6 +84,7 @@ select set_config('application_name', $1, false),
   case when r.recovering then exists (select from pg_stat_activity where backend_type = 'startup'
     and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', 'BufferPin') or wait_event like 'RecoveryConflict%')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
+  current_setting('restore_command') <> '' as reads_archive,
   current_setting('primary_conninfo') as primary_conninfo,
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
@@ -111,6 +112,7 @@ export interface ObservationRow {
   readonly replay_paused: boolean;
   readonly at_end: boolean;
   readonly held_up: boolean;
+  readonly reads_archive: boolean;
   readonly wal_receiver: {
     status: string;
     host: string | null;
@@ -192,6 +194,7 @@ export function observationOf(row: ObservationRow): Observation {
     replayPaused: row.replay_paused,
     waitsForWal: row.in_recovery && row.at_end,
     replayHeldUp: row.replay_paused || row.held_up,
+    readsArchive: row.reads_archive,
     walReceiver:
       receiver === null
         ? null

@@ -75,6 +75,7 @@ export function witnessObservation(row: WitnessRow): Observation {
     replication: [],
     workers: row.workers ?? [],
     registry: registryOf(row.kept?.registry ?? null),
+    readsArchive: false,
     retryOverride: false,
     overruled: false,
   };

@@ -56,6 +56,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     replayPaused: server.recovery.paused,
     waitsForWal: server.inRecovery && server.recovery.atEnd && server.recovery.replayed >= server.end,
     replayHeldUp: server.recovery.paused || (server.inRecovery && server.readsWalMs !== null),
+    readsArchive: server.recovery.readsArchive,
     walReceiver: streams
       ? {
           status: 'streaming',

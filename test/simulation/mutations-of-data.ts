@@ -86,8 +86,8 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A4',
     replacements: one(
       'core/election/new-epoch.js',
-      'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && members >= e.sync.needed)',
-      'if (members >= 0)',
+      'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
+      'if (true)',
     ),
     play: 'A4 a commit between',
     caughtBy: ['S2', 'S3', 'S4', 'S1'],
@@ -124,12 +124,12 @@ export const mutationsOfData: readonly Mutation[] = [
       },
       {
         file: 'core/election/new-epoch.js',
-        find: 'if (members >= e.sync.needed)\n        tellWitnesses',
+        find: 'if (isKept)\n        tellWitnesses',
         replace: 'tellWitnesses',
       },
       {
         file: 'core/election/new-epoch.js',
-        find: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && members >= e.sync.needed)',
+        find: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
         replace: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
       },
     ],

@@ -89,11 +89,7 @@ export const mutationsOfRest: readonly Mutation[] = [
   {
     name: 'a witness gets the row before k members of R have flushed it',
     schedule: 'A1',
-    replacements: one(
-      'core/election/new-epoch.js',
-      'if (members >= e.sync.needed)\n        tellWitnesses',
-      'tellWitnesses',
-    ),
+    replacements: one('core/election/new-epoch.js', 'if (isKept)\n        tellWitnesses', 'tellWitnesses'),
     play: 'A1 the new epoch names a member that has not received',
     caughtBy: ['S2', 'S4'],
   },

@@ -18,6 +18,10 @@ export class Recovery {
   receiver: WalReceiver | null = null;
   /** pg_wal_replay_pause(). */
   paused = false;
+  /** restore_command is set. */
+  readsArchive = false;
+  /** A fault: it confirms what it gets of a later timeline, and can replay none of it (P40). */
+  missesBranch = false;
   promoteRequested = false;
   /** The first file of the timeline that it is about to make is there: its number is so much higher. */
   nextFile = 0;

@@ -106,6 +106,7 @@ export class WalReceiver {
     if (this.#ended) return;
     const { standby } = this;
     this.lastMessageAt = standby.around.world.now;
+    if (standby.recovery.missesBranch && branch.tli > standby.branch.tli) return this.sender?.confirm(lsn);
     if (lsn > standby.end) {
       if (!holds(branch, lsn, standby.branch, standby.end)) {
         // The upstream went on with another history than what is here.

@@ -97,7 +97,11 @@ export function run(options: RunOptions): RunResult {
   const cluster = new ClusterClass(topology, seed, options.workerClass, options.recording ?? false);
   // From numbers of its own, as the pause of the pool.
   const clientsNotify = new Random(seed, 6).chance(0.25);
-  for (const { server } of cluster.hosts) server.clientsNotify = clientsNotify;
+  const readsArchive = new Random(seed, 7).chance(0.25);
+  for (const { server } of cluster.hosts) {
+    server.clientsNotify = clientsNotify;
+    server.recovery.readsArchive = readsArchive;
+  }
   options.prepare?.(cluster);
   const random = new Random(seed, 3);
   const failoverMs = failoverTimeMs({ ...topology.settings, name: '', seed: 1 });

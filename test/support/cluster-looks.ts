@@ -50,6 +50,7 @@ const standby: Observation = {
   replication: [],
   workers: [],
   registry,
+  readsArchive: false,
   retryOverride: true,
   overruled: false,
 };

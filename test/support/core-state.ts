@@ -64,6 +64,7 @@ export function look(
     priority: 100,
     replication: [],
     workers: [],
+    readsArchive: false,
     retryOverride: false,
     overruled: false,
     ...of,

@@ -17,6 +17,15 @@ export async function deposedMaster(
 ): Promise<{ old: TestNode; next: TestNode }> {
   const old = await cluster.master();
   await cluster.untilAllVote(old.name);
+  return { old, next: await depose(cluster, old, diverge) };
+}
+
+/** The same in a cluster as it is. Resolves with the next master. */
+export async function depose(
+  cluster: FailoverCluster,
+  old: TestNode,
+  diverge: (client: pg.Client) => Promise<void>,
+): Promise<TestNode> {
   assert.notEqual(await old.worker.kill(), 1);
   const since = performance.now();
   old.server.kill();
@@ -35,5 +44,5 @@ export async function deposedMaster(
   await client.end().catch(() => undefined);
   old.server.kill();
   await until('it is dead', () => !old.server.isRunning());
-  return { old, next };
+  return next;
 }

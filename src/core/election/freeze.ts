@@ -16,6 +16,7 @@ import {
   restriction,
 } from '../ranking.js';
 import type { Arrived, Election, Keeper, Link } from '../state.js';
+import { mayHaveMissedBranch } from '../sync/archive-readers.js';
 import { isServed } from '../sync/established.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../types.js';
@@ -251,6 +252,7 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
     isPromiseSeen(k) &&
+    !registry.syncMembers.some((name) => mayHaveMissedBranch(k, name)) &&
     // What is held back has to be let go by the way that ends with the names.
     ((registry?.syncWished ?? 0) > 0 || ownLink(k).obs?.names !== holdNames);
   return e.keepEpoch;

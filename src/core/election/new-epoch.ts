@@ -8,6 +8,7 @@ import type { Lsn } from '../lsn.js';
 import type { Wish } from '../master-state.js';
 import { mustBeRemade } from '../ranking.js';
 import type { Election, Keeper } from '../state.js';
+import { mayHaveMissedBranch, watchArchiveReaders } from '../sync/archive-readers.js';
 import {
   awaitFlush,
   canEstablish,
@@ -127,12 +128,11 @@ function heldLsn(k: Keeper, turn: Turn, e: Election): Lsn | null {
  * As for every member that leaves R: commits wait for certain, or a walsender with the names of before would let them go by that one, and the
  * rest has all there is.
  */
-function mayLeaveOut(k: Keeper, turn: Turn, e: Election, { members, needed }: SyncRow): boolean {
+function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
   const own = ownLink(k);
   const lsn = isHoldProven(k, turn, e) ? heldLsn(k, turn, e) : null;
   if (lsn === null) return false;
-  const flushed = flushedBy(k, lsn);
-  if (members.filter((name) => flushed.has(name)).length >= needed) return true;
+  if (keepsPromise(k, sync, lsn)) return true;
   observe(k, turn, own, 5);
   return false;
 }
@@ -177,11 +177,11 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     250,
   );
   letLeave(k, turn, (voter) => isFencedNode(k, voter));
-  const flushed = flushedBy(k, e.writtenLsn);
-  const members = e.sync.members.filter((name) => flushed.has(name)).length;
+  watchArchiveReaders(k, turn, 3 + Math.min(250, (k.now - e.phaseAt) / 10));
+  const isKept = keepsPromise(k, e.sync, e.writtenLsn);
   // A witness has no WAL behind the row: it may have it only when the members that the row promises have all of it.
-  if (members >= e.sync.needed) tellWitnesses(k, turn, row);
-  if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && members >= e.sync.needed) {
+  if (isKept) tellWitnesses(k, turn, row);
+  if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
     enterPhase(k, e, 'names');
     return walkNames(k, turn, e);
@@ -190,10 +190,17 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     if (!mayWait(k) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }
-  const late = members < e.sync.needed && due(k, turn, e.phaseAt + patienceMs(k, e));
+  const late = !isKept && due(k, turn, e.phaseAt + patienceMs(k, e));
   if (late && !e.sent.has('degrade') && degrade(k, turn, e, e.sync)) return;
   // Last: a look that waits for the flush keeps the session busy.
   observe(k, turn, ownLink(k), 3, awaitFlush(k, e.writtenLsn, e.sync));
+}
+
+/** k members have flushed `lsn`, and commits may go by the word of every member. */
+function keepsPromise(k: Keeper, { members, needed }: SyncRow, lsn: Lsn): boolean {
+  if (needed > 0 && members.some((name) => mayHaveMissedBranch(k, name))) return false;
+  const flushed = flushedBy(k, lsn);
+  return members.filter((name) => flushed.has(name)).length >= needed;
 }
 
 /** The new epoch begins without synchronous standbys; that row must be on a majority itself before the setting follows it. */

@@ -12,6 +12,7 @@ import {
   originsToKeep,
 } from '../ranking.js';
 import type { Keeper, Link, Role } from '../state.js';
+import { mayNeverSettle } from '../sync/archive-readers.js';
 import { due, note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
@@ -154,13 +155,15 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
   const isStray = !streaming && (isPointedHere || lacksPromotion || otherHistory);
   if (isStray) endWrongReceiver(k, turn, role, ours);
   // It asks for WAL when it has replayed what it has. A delay, a pause or a query that holds that up is no lack of WAL.
-  if (!isStray || (!isSettled(ours) && !otherHistory)) {
+  if (!isStray || (!isSettled(ours) && !mayNeverSettle(ours))) {
     role.strayedSince = null;
     role.saidStrayed = false;
     return false;
   }
   role.strayedSince ??= k.now;
   if (!due(k, turn, role.strayedSince + (otherHistory ? otherHistoryMs : strayBoundMs(k)))) return false;
+  // One long record may be replayed all that time.
+  if (!isSettled(ours) && !ours.waitsForWal) return false;
   const wal = otherHistory ? 'there' : findMissingWal(k, turn, role, master, ours);
   if (!lacksPromotion && !otherHistory && !role.saidStrayed) {
     role.saidStrayed = true;
@@ -178,7 +181,8 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
     );
   // The same history: nothing that a rewind could mend. Rights, the network: a matter for people.
   if (wal === 'asking' || (!lacksPromotion && !otherHistory)) return false;
-  return rejoin(k, turn, stray, modeFor(otherHistory), 'does not stream from the master');
+  const why = isSettled(ours) ? 'does not stream from the master' : 'cannot replay what the master sends';
+  return rejoin(k, turn, stray, modeFor(isOtherHistory(ours, stray.theirs)), why);
 }
 
 const modeFor = (otherHistory: boolean): RejoinMode =>

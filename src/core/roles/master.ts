@@ -23,6 +23,7 @@ import { endPause, goesOnPaused, isLeftAlone } from '../pause.js';
 import { isInMaintenance } from '../plan.js';
 import { isOtherHistory, isSettled } from '../ranking.js';
 import type { Arrived, Keeper, Link } from '../state.js';
+import { mayNeverSettle, watchArchiveReaders } from '../sync/archive-readers.js';
 import { mayWitnessesHave, trackEstablished } from '../sync/established.js';
 import { decideSync, ingestSync } from '../sync/master-sync.js';
 import { isStuck } from '../sync/sync-change.js';
@@ -98,6 +99,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   }
   if (own.obs.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
   endPause(k, turn);
+  watchArchiveReaders(k, turn, 250);
   trackEstablished(k, turn, m, own.obs);
   if (own.obs.registry !== null && mayWitnessesHave(k, m)) tellWitnesses(k, turn, own.obs.registry);
   if (decideHandover(k, turn, m, own.obs)) return;
@@ -159,7 +161,7 @@ function leaves(k: Keeper, m: Master, voter: Voter): boolean {
   const obs = linkOf(k, voter.name)?.obs;
   if (!obs?.inRecovery || isInMaintenance(k.registry, voter.name)) return false;
   // It replays what it has first, however long that takes.
-  if (!obs.fenced && !isSettled(obs)) return false;
+  if (!obs.fenced && !isSettled(obs) && !mayNeverSettle(obs)) return false;
   if (!obs.fenced && k.now - (m.streamingAt.get(voter.name) ?? m.since) < strayMs) return false;
   const ours = ownLink(k).obs;
   const self = voterNamed(k, k.settings.name);

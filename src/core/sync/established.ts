@@ -14,16 +14,16 @@ import {
 } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
 import { keepersOf } from '../votes/witness.js';
+import { mayHaveMissedBranch } from './archive-readers.js';
 
 /** After that long with too few nodes that stream, those that must be copied first are let go. */
 export const unableBoundMs = 10_000;
 
 /** Names of the nodes that have flushed `lsn`, this master included. */
 export function flushedBy(k: Keeper, lsn: Lsn): ReadonlySet<string> {
-  const obs = ownLink(k).obs;
-  const names = new Set<string>([k.settings.name]);
-  for (const row of obs?.replication ?? []) if (hasFlushed(row, lsn)) names.add(row.name);
-  return names;
+  const rows = (ownLink(k).obs?.replication ?? []).filter((row) => hasFlushed(row, lsn));
+  const names = rows.map(({ name }) => name).filter((name) => !mayHaveMissedBranch(k, name));
+  return new Set([k.settings.name, ...names]);
 }
 
 /** Is that node sent this server's history? */

@@ -11,6 +11,7 @@ import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Regi
 import { heldVoters, majorityOf } from '../votes/lease.js';
 import { isReplaced } from '../votes/same-voter.js';
 import { streamsFrom } from '../watch/suspicion.js';
+import { mayHaveMissedBranch } from './archive-readers.js';
 import { flushedBy, namesStreaming } from './established.js';
 import { alteredNames, tendForeignNames } from './foreign-names.js';
 import { isSameName, parseStandbyNames } from './standby-names.js';
@@ -71,6 +72,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
       namesStreaming(k).has(name) &&
       streams(obs, name) &&
       !lost(name) &&
+      !mayHaveMissedBranch(k, name) &&
       !deniesStream(k, turn, name),
     lost,
     registered: (name) => registry.nodes.some((node) => node.name === name),

@@ -47,8 +47,8 @@ export const comingBack: readonly Scenario[] = [
       rule: 'the real names are set only when the epoch is on a majority',
       replacements: one(
         'core/election/new-epoch.js',
-        'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && members >= e.sync.needed)',
-        'if (members >= e.sync.needed)',
+        'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
+        'if (isKept)',
       ),
       shows: /^S[1234]: |nobody acknowledges it/,
     },

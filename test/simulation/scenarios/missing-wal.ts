@@ -136,7 +136,8 @@ export const missingWal: readonly Scenario[] = [
     without: {
       rule: 'only who has replayed what it has can lack WAL',
       replacements: [
-        ...one('core/roles/coming-back.js', '(!isSettled(ours) && !otherHistory)', 'false'),
+        ...one('core/roles/coming-back.js', '(!isSettled(ours) && !mayNeverSettle(ours))', 'false'),
+        ...one('core/roles/coming-back.js', '!isSettled(ours) && !ours.waitsForWal', 'false'),
         ...one('core/roles/missing-wal.js', 'if (ours.replayHeldUp)', 'if (false)'),
         ...one('core/roles/missing-wal.js', 'if (!ours.waitsForWal)', 'if (false)'),
         ...one('core/roles/master.js', '!obs.fenced && !isSettled(obs)', 'false'),

@@ -1,4 +1,5 @@
 /** All plays, by the file they are in. */
+import { archives } from './archives.js';
 import { askedToPromote } from './asked-to-promote.js';
 import { byHand } from './by-hand.js';
 import { clocks } from './clocks.js';
@@ -68,6 +69,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   clocks,
   edits,
   rights,
+  archives,
 };
 
 export function playNamed(text: string): Scenario {

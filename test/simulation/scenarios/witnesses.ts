@@ -59,14 +59,10 @@ export const witnesses: readonly Scenario[] = [
     without: {
       rule: 'the row of an epoch is established when the members it names have flushed it, and only then told to witnesses',
       replacements: [
+        ...one('core/election/new-epoch.js', 'if (isKept)\n        tellWitnesses', 'tellWitnesses'),
         ...one(
           'core/election/new-epoch.js',
-          'if (members >= e.sync.needed)\n        tellWitnesses',
-          'tellWitnesses',
-        ),
-        ...one(
-          'core/election/new-epoch.js',
-          'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && members >= e.sync.needed)',
+          'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
           'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
         ),
       ],
