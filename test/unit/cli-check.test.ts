@@ -62,6 +62,14 @@ for (const [name, value, mend] of prerequisites) {
   });
 }
 
+test('settings that weaken synchronous replication are warned of, where it is wished', () => {
+  for (const [name, value] of Object.entries({ synchronous_commit: 'remote_write', restore_command: 'cp' })) {
+    const { level, topic } = only(judged(withSetting(name, value)));
+    assert.deepEqual([level, topic], ['warning', name]);
+    assert.deepEqual(judged({ ...withSetting(name, value), syncWish: '' }), []);
+  }
+});
+
 test('data checksums make wal_log_hints needless', () => {
   const settings = {
     ...goodSettings,

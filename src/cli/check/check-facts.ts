@@ -90,6 +90,7 @@ const settingNames = [
   'synchronous_standby_names',
   'synchronous_commit',
   'primary_conninfo',
+  'restore_command',
   'recovery_min_apply_delay',
   'recovery_target_timeline',
   'wal_retrieve_retry_interval',

@@ -3,6 +3,7 @@
 import { isSameName, parseStandbyNames } from '../../core/sync/standby-names.js';
 import { judgeSchema } from '../../postgres/schema-version.js';
 import { counted } from '../output.js';
+import { commitFindings } from './check-commits.js';
 import type { ServerContext } from './check-facts.js';
 import { type ServerFacts, settingOf } from './check-facts.js';
 import { roleFindings } from './check-role.js';
@@ -18,7 +19,8 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
     ...fileFindings(facts),
     ...walFindings(facts),
     ...senderFindings(facts, context),
-    ...syncFindings(facts, context),
+    ...(facts.syncWish === null ? [] : unknownNames(facts, facts.syncWish, context)),
+    ...commitFindings(facts),
     ...schemaFindings(facts, context),
     ...roleFindings(facts, context),
     ...overrideFindings(facts),
@@ -169,24 +171,6 @@ function fileFindings(facts: ServerFacts): readonly Finding[] {
       'correct that line; then SELECT pg_reload_conf();',
     ),
   ];
-}
-
-function syncFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
-  const found: Finding[] = [];
-  if (facts.syncWish !== null) found.push(...unknownNames(facts, facts.syncWish, context));
-  const commit = settingOf(facts, 'synchronous_commit');
-  const wished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
-  if (wished && (commit === 'off' || commit === 'local'))
-    found.push(
-      finding(
-        'problem',
-        facts,
-        'synchronous_commit',
-        `synchronous_commit is ${commit}: commits do not wait for the standbys that synchronous_standby_names names`,
-        'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();',
-      ),
-    );
-  return found;
 }
 
 function unknownNames(facts: ServerFacts, wish: string, context: ServerContext): readonly Finding[] {

@@ -1,0 +1,35 @@
+/** Settings of one server under which an acknowledged commit can be lost although synchronous replication is wished. */
+import { type ServerFacts, settingOf } from './check-facts.js';
+import { type Finding, finding } from './finding.js';
+
+export function commitFindings(facts: ServerFacts): readonly Finding[] {
+  const isWished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
+  return isWished ? [...waitFindings(facts), ...archiveFindings(facts)] : [];
+}
+
+function waitFindings(facts: ServerFacts): readonly Finding[] {
+  const topic = 'synchronous_commit';
+  const value = settingOf(facts, topic);
+  const mend = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
+  if (value === 'remote_write') {
+    const text = `${topic} is ${value}: a standby confirms a commit before it is on its disk, and a power cut there can lose it`;
+    return [finding('warning', facts, topic, text, mend)];
+  }
+  if (value !== 'off' && value !== 'local') return [];
+  const text = `${topic} is ${value}: commits do not wait for the standbys that synchronous_standby_names names`;
+  return [finding('problem', facts, topic, text, mend)];
+}
+
+/** SPEC.md, P41. The command itself is not shown: it may hold a secret. */
+function archiveFindings(facts: ServerFacts): readonly Finding[] {
+  if (settingOf(facts, 'restore_command') === '') return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      'restore_command',
+      'restore_command is set: at its start a standby follows the newest timeline in the archive, also that of a promotion that failed, and can drop commits it has confirmed (docs/backups.md)',
+      "where replication slots keep enough WAL: ALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf();",
+    ),
+  ];
+}
