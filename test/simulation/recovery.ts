@@ -18,6 +18,8 @@ export class Recovery {
   receiver: WalReceiver | null = null;
   /** pg_wal_replay_pause(). */
   paused = false;
+  /** For so long a receiver that is refused shows as streaming, where it does (Server.seemsToStream). */
+  refusedAfterMs = 1;
   /** restore_command is set. */
   readsArchive = false;
   /** A fault: it confirms what it gets of a later timeline, and can replay none of it (P40). */

@@ -91,7 +91,7 @@ export class WalReceiver {
         const deaf = { server: upstream, confirm: () => undefined, ping: () => undefined };
         this.sender = deaf as unknown as WalSender;
         this.lastMessageAt = standby.around.world.now;
-        standby.after(1, () => this.#gone());
+        standby.after(standby.recovery.refusedAfterMs, () => this.#gone());
       }),
     );
   }

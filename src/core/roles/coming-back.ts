@@ -13,6 +13,7 @@ import {
 } from '../ranking.js';
 import type { Keeper, Link, Role } from '../state.js';
 import { mayNeverSettle } from '../sync/archive-readers.js';
+import { isServed } from '../sync/established.js';
 import { due, note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
@@ -85,6 +86,8 @@ interface Stray {
   readonly ours: Observation;
   /** The master's row is of another promotion. */
   readonly lacksPromotion: boolean;
+  /** It has replayed something since the turn before. */
+  readonly moves: boolean;
   /**
    * pg_rewind would see nothing to do where the timeline number is the same, so it is not asked. A promotion without a row
    * has the row of the history before it: nothing else tells that it cannot follow.
@@ -118,15 +121,15 @@ export function comeBack(
     theirs,
     ours,
     lacksPromotion: ours.registry?.promotionId !== theirs.registry?.promotionId,
+    moves: role.replayedTo !== null && ours.replayed > role.replayedTo,
     otherHistory: isOtherHistory(ours, theirs) && isSettled(ours),
   };
-  noteReplay(k, role, ours);
+  noteReplay(k, stray);
   return ours.fenced ? unfence(k, turn, stray) : returnToMaster(k, turn, stray);
 }
 
 /** What it has on its disk is replayed first, however long that takes; only a replay that stands still counts against it. */
-function noteReplay(k: Keeper, role: Standby, ours: Observation): void {
-  const moves = role.replayedTo !== null && ours.replayed > role.replayedTo;
+function noteReplay(k: Keeper, { role, ours, moves }: Stray): void {
   role.replayedTo = ours.replayed;
   if (moves && ours.walReceiver === null && !isSettled(ours) && role.strayedSince !== null)
     role.strayedSince = k.now;
@@ -149,7 +152,9 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
   const { role, master, masterVoter, ours, lacksPromotion, otherHistory } = stray;
   // One that has just started follows whom its files name, who may have been copied from another history by the same number.
   if (otherHistory && !followsNobody(ours) && ownYouthMs(k) > 0) leaveDeadEnd(k, turn, ours);
-  const streaming = streamsFrom(ours, masterVoter);
+  // One that is refused again and again shows as streaming in up to half of the looks (P34).
+  const getsOn = !lacksPromotion || stray.moves || isServed(stray.theirs, k.settings.name);
+  const streaming = streamsFrom(ours, masterVoter) && getsOn;
   if (streaming) k.rejoinTries = 0;
   const isPointedHere = streaming || isPointedAt(ours, masterVoter);
   const isStray = !streaming && (isPointedHere || lacksPromotion || otherHistory);

@@ -28,7 +28,7 @@ import { mayWitnessesHave, trackEstablished } from '../sync/established.js';
 import { decideSync, ingestSync } from '../sync/master-sync.js';
 import { isStuck } from '../sync/sync-change.js';
 import { due, note, send, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, holdNames, type Observation, type Voter } from '../types.js';
+import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../types.js';
 import {
   canSpare,
   heldVoters,
@@ -213,8 +213,8 @@ export function ingestMaster(
  * where its position moves, or where its server answers this worker.
  */
 function noteStreaming(k: Keeper, m: Master, obs: Observation, askedAt: number): void {
-  for (const { name, state, flushLsn } of obs.replication) {
-    if (state !== 'streaming' || flushLsn === null) continue;
+  for (const { name, flushLsn } of obs.replication.filter(isOnThisHistory)) {
+    if (flushLsn === null) continue;
     const moves = flushLsn >= obs.received || m.flushedTo.get(name) !== flushLsn;
     m.flushedTo.set(name, flushLsn);
     const link = linkOf(k, name);

@@ -79,6 +79,27 @@ export const staleSenders: readonly Scenario[] = [
     },
   },
   {
+    name: 'I25 a standby that went on with the old master shows as streaming in most looks',
+    why: 'each of them would begin anew the time after which it is rewound',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      stage.server('n5').seemsToStream = true;
+      stage.server('n5').recovery.refusedAfterMs = 8000;
+      stage.cut(['n1', 'n5'], ['n2', 'n3', 'n4']);
+      writeOften(stage, 'n1', 500);
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      stage.heal('n5');
+      stage.run(60_000);
+      stage.expectDecided('rejoined', 'n5');
+    },
+    without: {
+      rule: 'who lacks the promotion streams only while its replay gets on',
+      replacements: one('core/roles/coming-back.js', '!lacksPromotion || stray.moves', 'true'),
+      shows: /n5 decided rejoined/,
+    },
+  },
+  {
     name: 'I25 a host vanishes, and the standby that is left must be rewound before it can follow',
     why: 'the connection to the host that vanished shows as streaming until wal_sender_timeout',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
