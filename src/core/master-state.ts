@@ -24,7 +24,7 @@ export interface Master {
   /** Its voters, as text; '' = none yet. */
   establishedVoters: string;
   /** A newer version seen on the own server, on its way to a majority. */
-  pending: { readonly version: number; readonly lsn: Lsn; readonly since: number } | null;
+  pending: PendingRow | null;
   /** A membership or flags write is in flight. */
   writing: boolean;
   /** synchronous_standby_names of the server's own files when last read; undefined = not read yet. */
@@ -61,8 +61,20 @@ export interface Master {
   } | null;
 }
 
+/** Of a row that nothing goes by yet (sync/confirmation.ts). */
+export interface Confirmation {
+  /** When it was first seen on a majority; null = not yet. */
+  flushedAt: number | null;
+}
+
+interface PendingRow extends Confirmation {
+  readonly version: number;
+  readonly lsn: Lsn;
+  readonly since: number;
+}
+
 /** A change of the synchronous set under way. */
-export interface SyncChange {
+export interface SyncChange extends Confirmation {
   readonly target: SyncRow;
   readonly path: 'registry-first' | 'under-hold';
   phase: 'hold' | 'prove' | 'flush' | 'write' | 'establish' | 'apply';

@@ -12,7 +12,7 @@
 import type { Command, SyncRow, WitnessKey } from './effects.js';
 import type { Answer } from './events.js';
 import type { Lsn } from './lsn.js';
-import type { Master, SeenPause } from './master-state.js';
+import type { Confirmation, Master, SeenPause } from './master-state.js';
 import type { ReasonCode, ReasonRecord } from './reasons.js';
 import type { CoreSettings, LinkFailure, Observation, Registry } from './types.js';
 
@@ -100,7 +100,7 @@ export type ElectionPhase =
   | 'establish'
   | 'names';
 
-export interface Election {
+export interface Election extends Confirmation {
   readonly kind: 'electing';
   /** failover: the master is gone. claim: the own server is writable and asks to stay (start, or after a gap). */
   readonly cause: 'failover' | 'claim';

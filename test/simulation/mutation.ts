@@ -61,6 +61,9 @@ export const noTrace: readonly Replacement[] = [
   ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, Math.min(k.now, endsAt));', '{}'),
 ];
 
+/** A row counts as soon as it is on a majority, whatever has become of the votes. */
+export const unconfirmed = one('core/sync/confirmation.js', 'answered >= neededVotes(k)', 'true');
+
 export const cuts: readonly FaultKind[] = [
   'isolate',
   'isolate-one-way',

@@ -1,5 +1,5 @@
 /** Mistakes about logs, epochs, the synchronous set and membership: mostly something acknowledged that is missing. */
-import { type Mutation, mistakenly, one } from './mutation.js';
+import { type Mutation, mistakenly, one, unconfirmed } from './mutation.js';
 
 export const mutationsOfData: readonly Mutation[] = [
   {
@@ -38,11 +38,14 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'weakening writes the setting before the registry is on a majority',
     schedule: 'A1',
-    replacements: one(
-      'core/sync/sync-change.js',
-      'if (!isEstablished(k, change.lsn, change.since, row))',
-      'if (false)',
-    ),
+    replacements: [
+      ...one(
+        'core/sync/sync-change.js',
+        'if (!isEstablished(k, change.lsn, change.since, row))',
+        'if (false)',
+      ),
+      ...unconfirmed,
+    ],
     play: 'I10 the row',
     caughtBy: ['S4'],
   },
@@ -86,7 +89,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A4',
     replacements: one(
       'core/election/new-epoch.js',
-      'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
+      'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
       'if (true)',
     ),
     play: 'A4 a commit between',
@@ -129,7 +132,7 @@ export const mutationsOfData: readonly Mutation[] = [
       },
       {
         file: 'core/election/new-epoch.js',
-        find: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
+        find: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
         replace: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
       },
     ],

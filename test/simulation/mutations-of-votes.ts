@@ -148,7 +148,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       'if (false)',
     ),
     unguarded: true,
-    seeds: [31],
+    seeds: [70],
     caughtBy: ['S1'],
     wish: 'off',
     kinds: ['pause-machine', 'isolate'],

@@ -19,7 +19,16 @@ const wish: Wish = { kind: 'wish', text: sync.wish, method: 'quorum', needed: 1,
 function changing(phase: SyncChange['phase'], path: SyncChange['path'] = 'under-hold') {
   const k = newKeeper({ ...settingsOfN1, quorum: 'strict' }, 0);
   const master = newMaster(k, null, undefined);
-  master.change = { target: sync, path, phase, since: k.now, lsn: null, sent: true, unproven: '' };
+  master.change = {
+    target: sync,
+    path,
+    phase,
+    since: k.now,
+    lsn: null,
+    flushedAt: null,
+    sent: true,
+    unproven: '',
+  };
   const turn = newTurn();
   const hears = (answer: Answer) => {
     const command =
@@ -76,7 +85,7 @@ test('a master is stuck where nobody can follow and its commits wait, and not wh
     k.registry = rowOf(5, 'n1');
     ownLink(k).obs = look({ inRecovery: false, received: parseLsn('0/9'), registry: k.registry, names });
     master.change = null;
-    master.pending = { version: 9, lsn: parseLsn('0/9'), since: k.now };
+    master.pending = { version: 9, lsn: parseLsn('0/9'), since: k.now, flushedAt: null };
     k.now += afterMs;
     return isStuck(k, turn, master);
   };

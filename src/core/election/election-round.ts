@@ -49,6 +49,7 @@ export function startElection(
     renewedFor: 0,
     sent: new Set(),
     writtenLsn: null,
+    flushedAt: null,
     sync: null,
     blocked: null,
     marks: new Map(),

@@ -7,8 +7,10 @@ import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../li
 import type { Lsn } from '../lsn.js';
 import type { Wish } from '../master-state.js';
 import { mustBeRemade } from '../ranking.js';
+import { outvotedBy } from '../roles/tending.js';
 import type { Election, Keeper } from '../state.js';
 import { mayHaveMissedBranch, watchArchiveReaders } from '../sync/archive-readers.js';
+import { isConfirmed } from '../sync/confirmation.js';
 import {
   awaitFlush,
   canEstablish,
@@ -181,12 +183,13 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);
   // A witness has no WAL behind the row: it may have it only when the members that the row promises have all of it.
   if (isKept) tellWitnesses(k, turn, row);
-  if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept) {
+  if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e)) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
     enterPhase(k, e, 'names');
     return walkNames(k, turn, e);
   }
-  if (!canEstablish(k) && due(k, turn, e.phaseAt + unableBoundMs)) {
+  const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
+  if (isUnable && due(k, turn, e.phaseAt + unableBoundMs)) {
     if (!mayWait(k) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }

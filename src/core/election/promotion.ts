@@ -208,9 +208,10 @@ export function ingestPromotion(
   if (answer.kind === 'proven') e.holdProven = answer.proven;
   if (answer.kind === 'written' && (e.phase === 'epoch' || e.phase === 'establish')) {
     e.writtenLsn = answer.lsn;
+    e.flushedAt = null;
     if (e.phase === 'epoch') enterPhase(k, e, 'establish');
   } else if (command.kind === 'set-names' && answer.kind === 'busy') {
-    // They did not take effect: asked for again. (A claim goes on without the hold: it changes nothing before that is proven.)
+    // They did not take effect: asked for again. (A claim goes on without the hold where nobody else has fought for an epoch.)
     e.sent.delete('names');
     e.sent.delete('hold');
   } else if (e.phase === 'names' && command.kind === 'set-names') won(k, turn, e);

@@ -7,7 +7,7 @@ import { linkOf, observe, ownLink, seenSince } from '../links.js';
 import { isSettled } from '../ranking.js';
 import type { Election, Keeper, Link } from '../state.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
-import type { Observation, Voter } from '../types.js';
+import { holdNames, type Observation, type Voter } from '../types.js';
 import { heldVoters } from '../votes/lease.js';
 import { followsNobody, isStopped, mustStopFirst, stoppedConninfo } from '../watch/following.js';
 import { abandon } from './election-round.js';
@@ -65,6 +65,7 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
  * unfinished promotion that this node lacks: who gets what was written here after that had branched off can never follow it.
  */
 export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Voter[]): boolean {
+  if (wouldAcknowledge(k, e)) return false;
   const seen = others.map(({ name }) => linkOf(k, name)?.obs);
   if (seen.some((obs) => obs && isUnfinishedAhead(k, obs))) return false;
   const allStopped = others.every(({ name }) => {
@@ -72,6 +73,16 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
     return !obs?.inRecovery || e.sent.has(name) || !mustStopFirst(obs, e.epoch);
   });
   return allStopped || due(k, turn, e.phaseAt + othersBoundMs);
+}
+
+/**
+ * A claim whose names of before are in force, after somebody has fought for an epoch. A node that is pointed here would let commits go before the
+ * new row is established, and a row of that election, should there be one, is newer than they are. Once the hold shows, a new walsender counts for nothing.
+ */
+function wouldAcknowledge(k: Keeper, e: Election): boolean {
+  if (e.cause !== 'claim' || k.registry?.syncWished === 0 || e.epoch === e.baseEpoch + 1) return false;
+  const names = ownLink(k).obs?.names;
+  return names !== holdNames && names !== '';
 }
 
 /**

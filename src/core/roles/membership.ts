@@ -144,8 +144,13 @@ export function canLeave(k: Keeper, m: Master, name: string): boolean {
 function removeVoter(k: Keeper, turn: Turn, m: Master, registry: Registry, removed: Voter): boolean {
   if (registry.syncNeeded > 0 && registry.syncMembers.includes(removed.name)) return false;
   const link = removed.kind === 'node' ? linkOf(k, removed.name) : undefined;
-  // Who was asked to promote may still leave recovery, and keeps the hold.
-  if (link?.obs && isVoteGood(k, link) && link.obs.names === holdNames && !isAskedToPromote(link.obs)) {
+  // Who is writable keeps the hold, or the commits that wait there would succeed; and who was asked to promote may still leave recovery.
+  if (
+    link?.obs?.inRecovery &&
+    isVoteGood(k, link) &&
+    link.obs.names === holdNames &&
+    !isAskedToPromote(link.obs)
+  ) {
     if (send(k, turn, link, { kind: 'set-names', names: null })) link.obs = { ...link.obs, names: '' };
     return true;
   }

@@ -129,7 +129,7 @@ export function outvotedBy(k: Keeper): Link | undefined {
   return undefined;
 }
 
-function heldLinks(k: Keeper): readonly Link[] {
+export function heldLinks(k: Keeper): readonly Link[] {
   return heldVoters(k).flatMap(({ name }) => linkOf(k, name) ?? []);
 }
 

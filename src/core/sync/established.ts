@@ -15,6 +15,7 @@ import {
 import { heldVoters, neededVotes } from '../votes/lease.js';
 import { keepersOf } from '../votes/witness.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
+import { isConfirmed } from './confirmation.js';
 
 /** After that long with too few nodes that stream, those that must be copied first are let go. */
 export const unableBoundMs = 10_000;
@@ -90,10 +91,11 @@ export function trackEstablished(k: Keeper, turn: Turn, m: Master, obs: Observat
   const own = ownLink(k);
   const version = obs.registry?.version ?? -1;
   if (version !== m.establishedVersion && m.pending?.version !== version) {
-    m.pending = { version, lsn: obs.received, since: own.obsDoneAt };
+    m.pending = { version, lsn: obs.received, since: own.obsDoneAt, flushedAt: null };
   }
   if (m.pending === null) return;
   if (obs.registry !== null && isEstablished(k, m.pending.lsn, m.pending.since, obs.registry)) {
+    if (!isConfirmed(k, turn, m.pending)) return;
     m.establishedVersion = m.pending.version;
     m.establishedLsn = m.pending.lsn;
     m.establishedVoters = JSON.stringify(obs.registry.voters);

@@ -7,6 +7,7 @@ import type { Arrived, Keeper } from '../state.js';
 import { due, note, send, type Turn, wake } from '../turn.js';
 import { holdNames } from '../types.js';
 import { tellWitnesses } from '../votes/witness.js';
+import { isConfirmed } from './confirmation.js';
 import {
   awaitFlush,
   canEstablish,
@@ -36,6 +37,7 @@ export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: Syn
     phase: step.path === 'under-hold' ? 'hold' : 'write',
     since: k.now,
     lsn: null,
+    flushedAt: null,
     sent: false,
     unproven: '',
   };
@@ -87,6 +89,7 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
       observe(k, turn, link, 5, awaitFlush(k, change.lsn, change.target));
       return;
     }
+    if (!isConfirmed(k, turn, change)) return;
     enter(change, 'apply');
     walkSyncChange(k, turn, master, wish);
   } else if (change.phase === 'apply' && !change.sent) {

@@ -188,7 +188,7 @@ export const askedToPromote: readonly Scenario[] = [
     },
     without: {
       rule: 'who was asked to promote keeps the hold when it is removed',
-      replacements: one('core/roles/membership.js', ' && !isAskedToPromote(link.obs)', ''),
+      replacements: one('core/roles/membership.js', '!isAskedToPromote(link.obs)', 'true'),
       shows: /^S[123]: /,
     },
   },

@@ -47,7 +47,7 @@ export const comingBack: readonly Scenario[] = [
       rule: 'the real names are set only when the epoch is on a majority',
       replacements: one(
         'core/election/new-epoch.js',
-        'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
+        'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
         'if (isKept)',
       ),
       shows: /^S[1234]: |nobody acknowledges it/,

@@ -4,6 +4,7 @@ import { askedToPromote } from './asked-to-promote.js';
 import { byHand } from './by-hand.js';
 import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
+import { deposed } from './deposed.js';
 import { edits } from './edits.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
@@ -70,6 +71,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   edits,
   rights,
   archives,
+  deposed,
 };
 
 export function playNamed(text: string): Scenario {

@@ -1,5 +1,6 @@
 /** Changes of the voters in force (I23). */
 import { streamConninfo, voterOf } from '../cluster.js';
+import { unconfirmed } from '../mutation.js';
 import { changeNodes, mustServe, removeNode, removeNodes } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
@@ -40,11 +41,15 @@ function connectingTakes(stage: Stage, handshakeMs: (server: string) => number |
   }
 }
 
-const anyAddress = one(
-  'core/votes/same-voter.js',
-  'return addressKeywords.every(',
-  'return true || addressKeywords.every(',
-);
+/** Behind the cut no row is confirmed, which would hide the mistake; a cut that comes a moment later would not. */
+const anyAddress = [
+  ...one(
+    'core/votes/same-voter.js',
+    'return addressKeywords.every(',
+    'return true || addressKeywords.every(',
+  ),
+  ...unconfirmed,
+];
 const atOnce = one('core/roles/membership.js', 'canWait && !canSpare(k, changed)', 'false');
 
 /** Its host is moved: down meanwhile, and told of already. Gives the way back. */

@@ -62,7 +62,7 @@ export const witnesses: readonly Scenario[] = [
         ...one('core/election/new-epoch.js', 'if (isKept)\n        tellWitnesses', 'tellWitnesses'),
         ...one(
           'core/election/new-epoch.js',
-          'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept)',
+          'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
           'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
         ),
       ],
