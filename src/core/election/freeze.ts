@@ -34,7 +34,7 @@ import {
 } from './election-round.js';
 import { freezeOne } from './freeze-node.js';
 import { won } from './new-master.js';
-import { leadsNowhere } from './overtaken.js';
+import { hidesNewerRow, leadsNowhere } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
 import { awaitLateRivals, awaitRivals } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs } from './stopping.js';
@@ -179,7 +179,7 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
     if (voter.name === k.settings.name) return true;
     if (voter.kind === 'witness') return e.balloted.has(voter.name);
     const link = linkOf(k, voter.name);
-    if (!link?.obs) return false;
+    if (!link?.obs || hidesNewerRow(k, link.obs)) return false;
     if (e.balloted.has(voter.name) && isComparable(link.obs, ours)) return true;
     observe(k, turn, link, 10);
     return false;
@@ -273,6 +273,8 @@ export function nodeAhead(k: Keeper, e: Election): Link | null {
     // A writable server moves on: only what it flushed after the other's answer can be compared.
     if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt) continue;
     if (leadsNowhere(k, link.obs)) continue;
+    // Who streams from a master of before lets the commits go that wait there.
+    if (e.cause === 'failover' && !link.obs.inRecovery && !isRowless(link.obs)) continue;
     const end = logEndOf(link.obs);
     if (compareWal(end, best?.end ?? logEndOf(ours)) > 0) best = { link, end };
   }

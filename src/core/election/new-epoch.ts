@@ -30,6 +30,8 @@ import { won } from './new-master.js';
 
 /** How long the wished standbys of a promotion may take before its epoch starts degraded. */
 const newSetBoundMs = 2000;
+/** How long commits wait for a member that reads an archive, where others have shown the promotion. It joins R when it has, too. */
+const unprovenBoundMs = 200;
 /** Then the votes are free for so long: a node that has to be rewound tries for its own every 250 ms. */
 const leaveMs = 600;
 
@@ -193,8 +195,9 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     if (!mayWait(k) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }
+  if (!isKept && leaveOutUnproven(k, turn, e, e.sync, e.writtenLsn)) return;
   const late = !isKept && due(k, turn, e.phaseAt + patienceMs(k, e));
-  if (late && !e.sent.has('degrade') && degrade(k, turn, e, e.sync)) return;
+  if (late && degrade(k, turn, e, e.sync)) return;
   // Last: a look that waits for the flush keeps the session busy.
   observe(k, turn, ownLink(k), 3, awaitFlush(k, e.writtenLsn, e.sync));
 }
@@ -208,11 +211,20 @@ function keepsPromise(k: Keeper, { members, needed }: SyncRow, lsn: Lsn): boolea
 
 /** The new epoch begins without synchronous standbys; that row must be on a majority itself before the setting follows it. */
 function degrade(k: Keeper, turn: Turn, e: Election, present: SyncRow): boolean {
-  const sync = { ...present, needed: 0 };
+  return rewrite(k, turn, e, { ...present, needed: 0 });
+}
+
+/** Members that are slow to show the promotion leave R where the rest is enough. Not of a claim, whose hold is not proven. */
+function leaveOutUnproven(k: Keeper, turn: Turn, e: Election, present: SyncRow, lsn: Lsn): boolean {
+  const sync = { ...present, members: present.members.filter((member) => !mayHaveMissedBranch(k, member)) };
+  if (e.cause === 'claim' || !keepsPromise(k, sync, lsn)) return false;
+  return due(k, turn, e.phaseAt + unprovenBoundMs) && rewrite(k, turn, e, sync);
+}
+
+function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
   if (!send(k, turn, ownLink(k), { kind: 'write-sync', sync, canWait: false })) return false;
   e.sync = sync;
   e.writtenLsn = null;
-  e.sent.add('degrade');
   return true;
 }
 

@@ -4,6 +4,7 @@ import { isLostPromotion, isRowless, isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { compareRegistry, type Observation, type Registry } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
+import { rowInForce } from '../votes/witness.js';
 
 /**
  * Has that node followed such a promotion, and is this one the master of the row in force, with its data? With sync wished nothing was
@@ -40,6 +41,13 @@ function isOnNoMajority(k: Keeper, row: Registry): boolean {
 export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
   const ours = ownLink(k).obs;
   return (ours !== null && isLostPromotion(theirs, ours)) || isOvertaken(k, theirs);
+}
+
+/** Its branch is passed by, but not the row from before that branch: it may be established, and that node the only one of this majority to have it. */
+export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
+  const ours = ownLink(k).obs?.registry;
+  if (!ours || theirs.registry === null) return false;
+  return compareRegistry(theirs.registry, rowInForce(k, ours)) > 0 && leadsNowhere(k, theirs);
 }
 
 /** On a timeline that this node lacks, and not one that leads nowhere. */

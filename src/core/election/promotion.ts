@@ -41,6 +41,13 @@ export function firstOfPromotion(k: Keeper, e: Election): ElectionPhase {
 export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
   const fenceable =
     e.sent.has('promote') || e.phase === 'epoch' || e.phase === 'establish' || e.phase === 'names';
+  // Votes were lost unnoticed. What follows takes the newest row for that of this epoch.
+  if (k.registry !== null && k.registry.epoch > e.epoch) {
+    const why = `${k.registry.master} is master of epoch ${k.registry.epoch}`;
+    if (fenceable) return fail(k, turn, why);
+    note(k, turn, 'election-aborted', { why });
+    return abandon(k, turn, e, 0);
+  }
   if (!hasLease(k)) {
     const waits = e.phase === 'establish' || (e.phase === 'epoch' && e.cause === 'claim');
     if (waits && mayWait(k)) return keepWaiting(k, turn, 'the votes are lost');

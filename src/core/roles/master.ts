@@ -74,6 +74,11 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     return retire(k, turn);
   }
   wake(k, turn, m.ownAliveAt + failoverTimeMs(k.settings));
+  // Before anybody is tended: by the row of another master no ballot looks too high any more.
+  if (isOverruled(k, own.obs)) {
+    note(k, turn, 'newer-master', { master: k.registry?.master ?? 'nobody', epoch: k.registry?.epoch ?? 0 });
+    return retire(k, turn);
+  }
   probeOwnServer(k, turn, m);
   tryVotes(k, turn, unheld(k, turn, m), Math.min(500, k.settings.leaseTtlMs / 6));
   letLeave(k, turn, (voter) => mayLeaveNow(k, turn, m, voter));
@@ -93,10 +98,6 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   if (own.obs === null || !seenSince(own, m.since)) return;
   // A commit of this worker can outlive its session, and with it that session's vote: until the own vote is had again what is read here may be old.
   if (votersOf(k).length > 1 && !seenSince(own, own.vote?.grantedAt ?? Number.POSITIVE_INFINITY)) return;
-  if (isOverruled(k, own.obs)) {
-    note(k, turn, 'newer-master', { master: k.registry?.master ?? 'nobody', epoch: k.registry?.epoch ?? 0 });
-    return retire(k, turn);
-  }
   if (own.obs.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
   endPause(k, turn);
   watchArchiveReaders(k, turn, 250);
@@ -117,10 +118,10 @@ function noteOutvoted(k: Keeper, turn: Turn, m: Master, { voter, obs }: Link): v
   reclaimOrRetire(k, turn, m);
 }
 
-/** Two nodes alone: each may have become master while they could not see each other. The newer epoch stays. */
-function isOverruled(k: Keeper, obs: Observation): boolean {
+/** Another one was elected while this worker believed in its votes, or, of two nodes alone, did not see it. The newer epoch stays. */
+function isOverruled(k: Keeper, obs: Observation | null): boolean {
   const { registry } = k;
-  if (registry === null || obs.registry === null || registry.master === k.settings.name) return false;
+  if (registry === null || !obs?.registry || registry.master === k.settings.name) return false;
   return registry.epoch > obs.registry.epoch;
 }
 

@@ -53,6 +53,10 @@ export const archives: readonly Scenario[] = [
         stage.powerOff('n1');
         stage.untilMaster('n2');
         writeFor(stage, 'n2', 10);
+        stage.expect(
+          'it began with sync',
+          stage.expectDecided('master-ready').details['sync'] === '1 of {n4}',
+        );
         stage.expect('R is n4', stage.row('n2').syncMembers.join() === 'n4');
       }),
     without: without('the names wait for every member that reads an archive', 'core/election/new-epoch.js'),
