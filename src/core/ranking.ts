@@ -149,7 +149,9 @@ export function isOtherHistory(obs: Observation, target: Observation): boolean {
   if (isRowless(obs) || (isLast && isRowless(target)))
     return !isSameElection(obs, told ?? unfinishedOf(target));
   const expected = told?.id ?? (isLast ? promotionId : undefined);
-  if (expected === undefined) return isPassedOver(obs, promotions);
+  // Promoted twice without a row, it has left out a number that lies behind all that its registry tells.
+  if (expected === undefined)
+    return isPassedOver(obs, isSettled(target) ? [...promotions, target] : promotions);
   return obs.registry.promotionId !== expected;
 }
 
@@ -157,7 +159,10 @@ export function isOtherHistory(obs: Observation, target: Observation): boolean {
  * A timeline whose row `obs` has, and which `promotions` leave out between two others: a promotion of that number never got its row there, and
  * the next one began on it.
  */
-function isPassedOver({ timeline, registry }: Observation, promotions: readonly Promotion[]): boolean {
+function isPassedOver(
+  { timeline, registry }: Observation,
+  promotions: readonly Pick<Promotion, 'timeline'>[],
+): boolean {
   const [first, last] = [promotions.at(0), promotions.at(-1)];
   if (first === undefined || last === undefined) return false;
   const hasRow = registry?.promotions.some((promotion) => promotion.timeline === timeline) === true;

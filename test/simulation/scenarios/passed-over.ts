@@ -25,7 +25,7 @@ export const passedOver: readonly Scenario[] = [
     },
     without: {
       rule: 'a timeline that the list of promotions leaves out is of another history',
-      replacements: one('core/ranking.js', 'return isPassedOver(obs, promotions);', 'return false;'),
+      replacements: one('core/ranking.js', 'return isPassedOver(', 'return false && isPassedOver('),
       shows: /S5/,
     },
   },
@@ -46,11 +46,10 @@ export const passedOver: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion with a change of the registry is not passed over',
-      replacements: one(
-        'core/election/overtaken.js',
-        'compareRegistry(theirs.registry, ours.registry) > 0',
-        'false',
-      ),
+      replacements: [
+        ...one('core/election/overtaken.js', 'compareRegistry(theirs.registry, ours.registry) > 0', 'false'),
+        ...one('core/election/freeze.js', 'hidesNewerRow(k, link.obs)', 'false'),
+      ],
       shows: /S3/,
     },
   },
