@@ -8,27 +8,19 @@
  */
 
 import { isSameName } from '../../src/core/sync/standby-names.js';
-import type { Registry } from '../../src/core/types.js';
+import { compareRegistry, holdNames, type Registry } from '../../src/core/types.js';
+import { ballotOf } from '../../src/core/votes/ballot.js';
+import { namesOf } from './configuration.js';
 import type { WalSender } from './replication.js';
 import type { Server } from './server.js';
-import type { ServerWatcher } from './surroundings.js';
-import { type Branch, branchAt, holds, type RowRecord, rowAt } from './wal.js';
+import type { Excuses, ServerWatcher } from './surroundings.js';
+import { type Branch, branchAt, holds, type RowRecord, rowAt, rowName } from './wal.js';
 import type { World } from './world.js';
 
 export interface Violation {
   readonly rule: string;
   readonly at: number;
   readonly what: string;
-}
-
-/** Things the protocol states as limits; the composition knows whether one of them explains what was seen. */
-export interface Excuses {
-  /** Two nodes without a witness: neither guarantee is kept. */
-  readonly noGuarantees: boolean;
-  /** Sync off, and neither the worker nor the guard of that server could act just now (SPEC section 9). */
-  asyncPause(server: Server): boolean;
-  /** Somebody else than its worker has just started it, and it follows whom its files name (SPEC section 9). */
-  followsFiles(server: Server): boolean;
 }
 
 interface Reign {
@@ -64,6 +56,7 @@ export class Checkers implements ServerWatcher {
   longestGap = 0;
   readonly #world: World;
   readonly #excuses: Excuses;
+  readonly #promoted: { readonly epoch: number; readonly branch: Branch }[] = [];
   readonly #acked = new Set<Branch>();
   readonly #recordOf = new WeakMap<Registry, RowRecord>();
 
@@ -103,9 +96,10 @@ export class Checkers implements ServerWatcher {
     const { voters } = record.row;
     const have = voters.filter((voter) => record.flushedBy.has(voter.name)).length;
     if (have < Math.floor(voters.length / 2) + 1) return;
+    if (this.#isSpreadTooLate(record)) return;
     record.established = true;
     const newest = this.established;
-    if (newest === null || isNewer(record.row, newest.row)) {
+    if (newest === null || compareRegistry(record.row, newest.row) > 0) {
       if (newest !== null && !this.#includes(record.branch, record.lsn, newest))
         this.#rule(
           'S3',
@@ -124,6 +118,14 @@ export class Checkers implements ServerWatcher {
     } else if (!this.#includes(newest.branch, newest.lsn, record)) {
       this.#rule('S3', `row ${rowName(record.row)} was established beside ${rowName(newest.row)}`);
     }
+  }
+
+  /** By a candidate or a claim, after a promotion had passed it by: no master ever went by that row. */
+  #isSpreadTooLate(record: RowRecord): boolean {
+    const writer = this.#serverNamed(record.branch.writer);
+    if (writer?.writable === true && namesOf(writer.configuration) !== holdNames) return false;
+    const later = this.#promoted.filter(({ epoch }) => epoch > record.row.epoch);
+    return later.some(({ branch }) => !this.#includes(branch, branch.tip, record));
   }
 
   /** A witness has the row alone, without the WAL before it. */
@@ -235,6 +237,7 @@ export class Checkers implements ServerWatcher {
 
   promoted(server: Server): void {
     this.promotions += 1;
+    this.#promoted.push({ epoch: ballotOf(server.configuration.primaryConninfo), branch: server.branch });
     if (this.steady) this.#rule('L2', `${server.name} was promoted without a cause`);
   }
 
@@ -337,12 +340,4 @@ export class Checkers implements ServerWatcher {
     if (this.#excuses.noGuarantees) return;
     this.violate(rule, what);
   }
-}
-
-function isNewer(a: Registry, b: Registry): boolean {
-  return a.epoch > b.epoch || (a.epoch === b.epoch && a.version > b.version);
-}
-
-function rowName(row: Registry): string {
-  return `(epoch ${row.epoch}, version ${row.version})`;
 }

@@ -48,6 +48,8 @@ export class Cluster implements Surroundings {
   #busyUntil = 0;
   /** Moments that matter, until then: writers hurry. */
   #hotUntil = 0;
+  /** Workers were taken away and cut off at will (storm.ts). */
+  hadStorm = false;
   /** All faults are over. */
   healed = false;
   /** Told of every decision. */
@@ -244,6 +246,8 @@ export class Cluster implements Surroundings {
 
   /** PostgreSQL alone keeps it from another history with the same timeline number until its worker has pointed it elsewhere. */
   #followsFiles(server: Server): boolean {
+    const source = this.serverNamed(server.recovery.receiver?.host ?? '');
+    if (this.hadStorm && source !== undefined && source.bornAt > server.recovery.pointedAt) return true;
     const host = this.hosts.find((candidate) => candidate.server === server);
     if (host === undefined || host.startedServerAt >= server.bornAt) return false;
     return host.worker === null || host.stalled || this.world.now - server.bornAt < 2000;

@@ -67,7 +67,8 @@ const faultKinds = [
   'witness-replaced',
 ] as const;
 
-export type FaultKind = (typeof faultKinds)[number];
+/** Storms have runs of their own (storm-plan.ts). */
+export type FaultKind = (typeof faultKinds)[number] | 'storm';
 
 /** Faults a cluster must bear without any change of master (L2): where and how long is harmless.ts. */
 export const harmlessKinds: readonly FaultKind[] = [

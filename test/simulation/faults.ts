@@ -4,12 +4,14 @@ import { describeFault, type Fault, type FaultKind } from './fault-plan.js';
 import type { Host } from './host.js';
 import { type Effect, machines, networkEffects } from './network-faults.js';
 import { boot, processEffects } from './process-faults.js';
+import { storm } from './storm.js';
 import { startWitness, witnessEffects } from './witness-faults.js';
 
 const effects: Readonly<Record<FaultKind, Effect>> = {
   ...networkEffects,
   ...processEffects,
   ...witnessEffects,
+  storm,
 };
 
 function targetOf(cluster: Cluster, fault: Fault, actor: Host | null): Host {

@@ -20,6 +20,8 @@ export class Recovery {
   paused = false;
   /** For so long a receiver that is refused shows as streaming, where it does (Server.seemsToStream). */
   refusedAfterMs = 1;
+  /** When primary_conninfo was last written. */
+  pointedAt = 0;
   /** restore_command is set. */
   readsArchive = false;
   /** A fault: it confirms what it gets of a later timeline, and can replay none of it (P40). */

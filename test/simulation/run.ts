@@ -50,7 +50,7 @@ export interface RunResult {
   readonly cluster: Cluster;
 }
 
-const faultsFrom = 30_000;
+export const faultsFrom = 30_000;
 
 /** When operators look after nodes that cannot help themselves. */
 const operatorAfterMs = 120_000;

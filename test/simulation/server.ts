@@ -305,8 +305,9 @@ export class Server extends Execution {
   alterSystem(change: Partial<Configuration>): void {
     this.configuration = { ...this.configuration, ...change };
     const { primaryConninfo } = change;
-    if (primaryConninfo !== undefined)
-      this.configuration = { ...this.configuration, primaryConninfo: canonical(primaryConninfo) };
+    if (primaryConninfo === undefined) return;
+    this.recovery.pointedAt = this.world.now;
+    this.configuration = { ...this.configuration, primaryConninfo: canonical(primaryConninfo) };
   }
 
   reload(): void {

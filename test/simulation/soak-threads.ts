@@ -39,6 +39,7 @@ const youngMb = 64;
 /** Returns how many seeds had a violation. */
 export async function soak(options: SoakOptions): Promise<number> {
   const from = options.from ?? randomInt(1_000_000, 1_000_000_000);
+  console.log(`from seed ${from} on`);
   const began = performance.now();
   const total = { runs: 0, simulatedMs: 0, faults: 0, wrong: 0 };
   const say = () => console.log(totals(total, performance.now() - began));

@@ -10,6 +10,7 @@ const usage = `npm run soak [-- options]
   --seeds COUNT     so many seeds instead
   --jobs N          in so many threads side by side (default 1)
   --from SEED       the first seed (default random)
+  --storms          other runs: sync on, and faults that let no election end in peace (storm.ts)
   --seed SEED       one seed: prints what happened in it, violations marked with !!
   --shrink          with --seed: looks for few faults and operations that still break a rule, prints that run
   --mutation TEXT   with the deliberate mistake whose name contains TEXT (mutations.ts)
@@ -26,6 +27,7 @@ const { values } = readArguments({
     jobs: { type: 'string', default: '1' },
     from: { type: 'string' },
     seed: { type: 'string' },
+    storms: { type: 'boolean', default: false },
     shrink: { type: 'boolean', default: false },
     mutation: { type: 'string' },
     like: { type: 'string' },
@@ -35,7 +37,11 @@ const { values } = readArguments({
   args: isMainThread ? process.argv.slice(2) : [],
 });
 
-const variant: Variant = { mutation: values.mutation ?? null, like: values.like ?? null };
+const variant: Variant = {
+  mutation: values.mutation ?? null,
+  like: values.like ?? null,
+  storms: values.storms,
+};
 if (!isMainThread) await soakThread(parentPort, workerData);
 else if (values.seed !== undefined) {
   const { only = null, operations = null, shrink } = values;

@@ -18,6 +18,16 @@ export interface ServerWatcher {
   merged(server: Server, why: string): void;
 }
 
+/** Things the protocol states as limits; the composition knows whether one of them explains what was seen. */
+export interface Excuses {
+  /** Two nodes without a witness: neither guarantee is kept. */
+  readonly noGuarantees: boolean;
+  /** Sync off, and neither the worker nor the guard of that server could act just now (SPEC section 9). */
+  asyncPause(server: Server): boolean;
+  /** It follows whom its files name, who has another history by now, and no worker could prevent that (SPEC section 9). */
+  followsFiles(server: Server): boolean;
+}
+
 export interface Surroundings {
   readonly world: World;
   readonly network: Network;

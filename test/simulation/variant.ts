@@ -3,11 +3,14 @@ import { Worker } from '../../src/worker/worker.js';
 import { mutatedCore } from './mutated-core.js';
 import { mutationNamed, optionsFor, replacementsOf } from './mutations.js';
 import type { RunOptions } from './run.js';
+import { underStorms } from './storm-plan.js';
 
 export interface Variant {
   /** Part of a mutation's name; null = none. */
   readonly mutation: string | null;
   readonly like: string | null;
+  /** Under storms in the place of other faults. */
+  readonly storms: boolean;
 }
 
 export interface Prepared {
@@ -15,14 +18,14 @@ export interface Prepared {
   remove(): void;
 }
 
-export async function prepare({ mutation, like }: Variant): Promise<Prepared> {
+export async function prepare({ mutation, like, storms }: Variant): Promise<Prepared> {
   const model = mutation ?? like;
   const found = model === null ? null : mutationNamed(model);
   const mutated = mutation === null || found === null ? null : await mutatedCore(replacementsOf(found));
   const workerClass = mutated?.workerClass ?? Worker;
   return {
     optionsOf: (seed) => ({
-      ...(found === null ? { seed } : optionsFor(found, seed)),
+      ...(storms ? underStorms(seed) : found === null ? { seed } : optionsFor(found, seed)),
       ...(mutation === null || found?.inModel === undefined ? {} : { prepare: found.inModel }),
       workerClass,
     }),
@@ -33,11 +36,12 @@ export async function prepare({ mutation, like }: Variant): Promise<Prepared> {
 /** What to type to see that run again. */
 export function replayLine(
   seed: number,
-  { mutation, like }: Variant,
+  { mutation, like, storms }: Variant,
   only?: readonly number[],
   operations?: readonly number[],
 ): string {
   const parts = [`npm run soak -- --seed ${seed}`];
+  if (storms) parts.push('--storms');
   if (mutation !== null) parts.push(`--mutation '${mutation}'`);
   if (like !== null) parts.push(`--like '${like}'`);
   if (only !== undefined) parts.push(`--only ${only.join(',') || '-'}`);

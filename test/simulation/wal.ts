@@ -127,3 +127,7 @@ export function commonEndByNumbers(a: Branch, aEnd: number, b: Branch, bEnd: num
 export function endOfTimeline(branch: Branch, end: number, tli: number): number | null {
   return numbersOf(branch, end).find((stretch) => stretch.tli === tli)?.end ?? null;
 }
+
+export function rowName(row: Registry): string {
+  return `(epoch ${row.epoch}, version ${row.version})`;
+}

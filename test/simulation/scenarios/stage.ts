@@ -15,7 +15,7 @@ import type { Server } from '../server.js';
 import { holds } from '../wal.js';
 import { type Decision, Decisions } from './decisions.js';
 import { clusterOf, type Setting } from './setting.js';
-import { type Commit, StalledStream, writeOnce } from './streams.js';
+import { type Commit, endSessionsOf, resetStream, StalledStream, writeOnce } from './streams.js';
 
 /** Something did not come about, or a checker reported. */
 export class Unfulfilled extends Error {}
@@ -322,19 +322,12 @@ export class Stage {
 
   /** The voter's side ends the session of that worker; whether the worker hears of it is the network's business. */
   endSessionOn(voter: string, worker: string): void {
-    const server = this.server(voter);
-    for (const session of [...server.sessions])
-      if (session.kind === 'worker' && session.owner === worker)
-        server.endSession(session, 'cut', 'ended by the voter');
+    endSessionsOf(worker, this.server(voter));
   }
 
   /** The WAL receiver of that standby finds its connection reset. */
   resetStream(name: string): void {
-    const { recovery } = this.server(name);
-    const { receiver } = recovery;
-    if (receiver === null) return;
-    receiver.end();
-    recovery.receiverGone(receiver);
+    resetStream(this.server(name));
   }
 
   /** The same change in every server's own file, then a reload, as people do it. */

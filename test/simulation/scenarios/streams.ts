@@ -27,6 +27,21 @@ export function writeOnce(server: Server): Commit {
   return commit;
 }
 
+/** On the voter's side alone. */
+export function endSessionsOf(worker: string, server: Server): void {
+  for (const session of [...server.sessions])
+    if (session.kind === 'worker' && session.owner === worker)
+      server.endSession(session, 'cut', 'ended by the voter');
+}
+
+/** Its WAL receiver finds its connection reset. */
+export function resetStream({ recovery }: Server): void {
+  const { receiver } = recovery;
+  if (receiver === null) return;
+  receiver.end();
+  recovery.receiverGone(receiver);
+}
+
 /** The disk under a WAL receiver stands still: what it gets waits. The next receiver of that standby is a new one. */
 export class StalledStream {
   readonly standby: string;

@@ -1,0 +1,31 @@
+/** Clusters under storms: nothing is lost and nobody acknowledges beside another, and storms get far enough to show where that is not so. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Worker } from '../../src/worker/worker.js';
+import type { WorkerClass } from './host.js';
+import { mutatedCore } from './mutated-core.js';
+import { one } from './mutation.js';
+import { run } from './run.js';
+import { underStorms } from './storm-plan.js';
+
+const verdictOf = (seed: number, workerClass: WorkerClass) =>
+  run({ ...underStorms(seed), workerClass, stopAtFirst: true }).violations[0];
+
+const seeds = Array.from({ length: 80 }, (_, i) => i + 1);
+
+test('storms end without a violation', () => {
+  for (const seed of seeds)
+    assert.equal(verdictOf(seed, Worker), undefined, `npm run soak -- --storms --seed ${seed}`);
+});
+
+test('storms notice an election that does not mind the rows of witnesses or the logs of nodes', async () => {
+  const { workerClass, remove } = await mutatedCore([
+    ...one('core/election/freeze.js', 'return best?.link ?? null;', 'return null;'),
+    ...one('core/votes/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
+  ]);
+  try {
+    assert.ok(seeds.some((seed) => /^S[123]$/.test(verdictOf(seed, workerClass)?.rule ?? '')));
+  } finally {
+    remove();
+  }
+});
