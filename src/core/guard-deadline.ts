@@ -4,11 +4,12 @@
  */
 import { isUndecided } from './election/election-round.js';
 import { hasLaterTimeline } from './election/overtaken.js';
+import type { Election } from './election-state.js';
 import { linkOf, ownLink, votersOf } from './links.js';
 import { silenceBoundMs } from './own-server/own-server.js';
 import { isLeftAlone } from './pause.js';
 import { isAskedToPromote } from './ranking.js';
-import type { Election, Keeper } from './state.js';
+import type { Keeper } from './state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './types.js';
 import { hasLease, heldVoters, leaseUntil } from './votes/lease.js';
 

@@ -1,9 +1,10 @@
 /** First phase of an election: read everybody reachable, and find out whether this node goes first. */
 
+import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince, votersOf } from '../links.js';
 import { forbidsPromotion } from '../plan.js';
 import { candidateOf, describeRanking, isSettled, objectionTo, rank } from '../ranking.js';
-import type { Election, Keeper } from '../state.js';
+import type { Keeper } from '../state.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../turn.js';
 import { pollDeadlineMs, type Registry } from '../types.js';
 import { neededVotes, ownYouthMs } from '../votes/lease.js';

@@ -1,9 +1,10 @@
 /** A held node has more than the candidate: it goes first if it can, else the candidate streams the difference from it. */
 
+import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { formatLsn } from '../lsn.js';
 import { compareWal, isOtherHistory, isRowless, isSettled, logEndOf, originsFrom } from '../ranking.js';
-import type { Election, Keeper, Link } from '../state.js';
+import type { Keeper, Link } from '../state.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { ballotText } from '../votes/ballot.js';
 import { followConninfo, mustStopFirst } from '../watch/following.js';

@@ -1,8 +1,9 @@
 /** One round of an election: how it begins, changes its phase, is given up, and what of it may be believed. */
 
+import type { Election, ElectionPhase } from '../election-state.js';
 import { linkOf, ownLink, seenSince } from '../links.js';
 import { enterStandby, retire } from '../own-server/own-server.js';
-import type { Election, ElectionPhase, Keeper, Link } from '../state.js';
+import type { Keeper, Link } from '../state.js';
 import { due, note, send, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
 import { releaseVotes } from '../votes/lease.js';
@@ -46,12 +47,10 @@ export function startElection(
     holdProven: false,
     leaseIsOver: false,
     rivalsUntil: Number.NEGATIVE_INFINITY,
-    renewedFor: 0,
     sent: new Set(),
     writtenLsn: null,
     flushedAt: null,
     sync: null,
-    blocked: null,
     marks: new Map(),
   };
   k.leads = false;

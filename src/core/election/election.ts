@@ -6,11 +6,12 @@
  *                \-> catch-up -/            claim: no promote; with all votes and nothing newer: straight to master
  */
 
+import type { Election } from '../election-state.js';
 import type { KeeperEvent } from '../events.js';
 import { ownLink } from '../links.js';
 import { retire } from '../own-server/own-server.js';
 import { isLeftAlone, isPausedMaster } from '../pause.js';
-import type { Arrived, Election, Keeper, Link } from '../state.js';
+import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { holdNames } from '../types.js';
 import { releaseVotes } from '../votes/lease.js';

@@ -3,9 +3,10 @@
  * another history gets the ballot alone, a writable leftover is held.
  */
 
+import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink } from '../links.js';
 import { isOtherHistory, isSettled, originsToKeep, unfinishedOf } from '../ranking.js';
-import type { Election, Keeper, Link } from '../state.js';
+import type { Keeper, Link } from '../state.js';
 import { send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Voter } from '../types.js';
 import { ballotText, type Origin } from '../votes/ballot.js';

@@ -3,6 +3,7 @@
  * acknowledged commit could be missing. Nothing here can be undone by an old decision: all goes through vote sessions.
  */
 
+import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { formatLsn } from '../lsn.js';
 import { forbidsPromotion } from '../plan.js';
@@ -15,7 +16,7 @@ import {
   logEndOf,
   restriction,
 } from '../ranking.js';
-import type { Arrived, Election, Keeper, Link } from '../state.js';
+import type { Arrived, Keeper, Link } from '../state.js';
 import { mayHaveMissedBranch } from '../sync/archive-readers.js';
 import { isServed } from '../sync/established.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';

@@ -3,12 +3,13 @@
  * nothing is acknowledged while sync is wished.
  */
 import type { Command, SyncRow } from '../effects.js';
+import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import type { Lsn } from '../lsn.js';
 import type { Wish } from '../master-state.js';
 import { mustBeRemade } from '../ranking.js';
 import { outvotedBy } from '../roles/tending.js';
-import type { Election, Keeper } from '../state.js';
+import type { Keeper } from '../state.js';
 import { mayHaveMissedBranch, watchArchiveReaders } from '../sync/archive-readers.js';
 import { isConfirmed } from '../sync/confirmation.js';
 import {

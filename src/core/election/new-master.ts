@@ -1,8 +1,9 @@
 /** What a master knows when it has just become one. */
 
+import type { Election } from '../election-state.js';
 import { noLsn } from '../lsn.js';
 import type { Master } from '../master-state.js';
-import type { Election, Keeper } from '../state.js';
+import type { Keeper } from '../state.js';
 import { describeSync } from '../sync/sync-plan.js';
 import { note, type Turn } from '../turn.js';
 

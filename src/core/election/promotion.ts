@@ -3,13 +3,14 @@
  * until it is established, only then the real names. After pg_promote was sent there is no way back but fencing.
  */
 
+import type { Election, ElectionPhase } from '../election-state.js';
 import type { KeeperEvent } from '../events.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { formatLsn } from '../lsn.js';
 import { retire } from '../own-server/own-server.js';
 import { isHandedTo } from '../plan.js';
 import { unfinishedOf } from '../ranking.js';
-import type { Arrived, Election, ElectionPhase, Keeper } from '../state.js';
+import type { Arrived, Keeper } from '../state.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation } from '../types.js';
 import { ballotText, type Origin } from '../votes/ballot.js';

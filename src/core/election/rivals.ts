@@ -4,9 +4,10 @@
  * master's. With sync wished it acknowledges nothing before its row is on a majority, and that row is seen.
  */
 
+import type { Election } from '../election-state.js';
 import { linkOf, votersOf } from '../links.js';
 import { isAskedToPromote } from '../ranking.js';
-import type { Arrived, Election, Keeper } from '../state.js';
+import type { Arrived, Keeper } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';

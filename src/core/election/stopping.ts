@@ -3,9 +3,10 @@
  * in between it would pass off as of the new election, and so would whoever follows it.
  */
 
+import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince } from '../links.js';
 import { isSettled } from '../ranking.js';
-import type { Election, Keeper, Link } from '../state.js';
+import type { Keeper, Link } from '../state.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Voter } from '../types.js';
 import { heldVoters } from '../votes/lease.js';

@@ -1,9 +1,10 @@
 /** Second phase of an election: a majority of the votes, the own one included, or nothing. */
 
+import type { Election } from '../election-state.js';
 import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links.js';
 import { handoverIn, isHandedTo } from '../plan.js';
 import { mustBeRemade } from '../ranking.js';
-import type { Election, Keeper } from '../state.js';
+import type { Keeper } from '../state.js';
 import { due, note, randomBetween, type Turn } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
 import { heldVoters, isForced, isGivenUpBy, missedUntil, neededVotes, tryVotes } from '../votes/lease.js';

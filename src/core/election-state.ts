@@ -1,0 +1,61 @@
+/** What a worker knows while it stands for election, or claims to stay master. */
+
+import type { SyncRow } from './effects.js';
+import type { Lsn } from './lsn.js';
+import type { Confirmation } from './master-state.js';
+
+export type ElectionPhase =
+  | 'gather'
+  | 'vote'
+  | 'catch-up'
+  | 'freeze'
+  | 'fencing-command'
+  | 'promote'
+  | 'epoch'
+  | 'establish'
+  | 'names';
+
+export interface Election extends Confirmation {
+  readonly kind: 'electing';
+  /** failover: the master is gone. claim: the own server is writable and asks to stay (start, or after a gap). */
+  readonly cause: 'failover' | 'claim';
+  phase: ElectionPhase;
+  /** Everything read for this round is read after this time. */
+  startedAt: number;
+  phaseAt: number;
+  readonly since: number;
+  /** A claim must succeed by then, or the server is fenced. */
+  readonly giveUpAt: number | null;
+  round: number;
+  pauseUntil: number;
+  oldMaster: string | null;
+  /** The epoch whose master is gone: a row of a newer one ends this election. */
+  readonly baseEpoch: number;
+  /** The epoch fought for; the ballot in every frozen node's primary_conninfo. */
+  epoch: number;
+  /** All votes held and nobody shows anything newer: a claim goes on in its old epoch. */
+  keepEpoch: boolean;
+  frozen: Set<string>;
+  /** Nodes whose primary_conninfo was seen with this election's ballot. */
+  balloted: Set<string>;
+  aheadOf: string | null;
+  /** synchronous_standby_names of this server's own files. */
+  file: string | null;
+  wishRead: boolean;
+  hookAsked: boolean;
+  holdAskedAt: number;
+  /** Begun by an operator's word: this node stands, whatever the ranking says. */
+  byOperator: boolean;
+  /** Commits that may be missing are given up. */
+  lossAccepted: boolean;
+  /** Nothing is acknowledged here any more. */
+  holdProven: boolean;
+  /** With sync off: the former master's lease was waited for. */
+  leaseIsOver: boolean;
+  /** Until when another one that fought for an epoch may believe in its votes. */
+  rivalsUntil: number;
+  sent: Set<string>;
+  writtenLsn: Lsn | null;
+  sync: SyncRow | null;
+  readonly marks: Map<string, number>;
+}
