@@ -35,6 +35,8 @@ export interface Election extends Confirmation {
   epoch: number;
   /** All votes held and nobody shows anything newer: a claim goes on in its old epoch. */
   keepEpoch: boolean;
+  /** Voters whose ballots are known to be below that epoch. */
+  outbid: Set<string>;
   frozen: Set<string>;
   /** Nodes whose primary_conninfo was seen with this election's ballot. */
   balloted: Set<string>;
@@ -44,6 +46,8 @@ export interface Election extends Confirmation {
   wishRead: boolean;
   hookAsked: boolean;
   holdAskedAt: number;
+  /** The hold was written in this election, and has shown. */
+  holdWritten: boolean;
   /** Begun by an operator's word: this node stands, whatever the ranking says. */
   byOperator: boolean;
   /** Commits that may be missing are given up. */

@@ -132,6 +132,8 @@ export type Role =
       missed: { readonly source: string; readonly since: number; said: boolean } | null;
       /** Since when it follows somebody's unfinished promotion, and that one is not writable. */
       deadEndSince: number | null;
+      /** When this worker last pointed its server nowhere. */
+      leftAt: number;
       /** How far it has replayed, as last seen. */
       replayedTo: Lsn | null;
       /** What the master has said of its WAL; null = not asked yet. */

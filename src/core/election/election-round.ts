@@ -35,6 +35,7 @@ export function startElection(
     baseEpoch: k.registry?.epoch ?? 0,
     epoch: 0,
     keepEpoch: false,
+    outbid: new Set(),
     frozen: new Set(),
     balloted: new Set(),
     aheadOf: null,
@@ -42,6 +43,7 @@ export function startElection(
     wishRead: false,
     hookAsked: false,
     holdAskedAt: Number.NEGATIVE_INFINITY,
+    holdWritten: false,
     byOperator: false,
     lossAccepted: false,
     holdProven: false,
@@ -86,19 +88,36 @@ export function abandon(
   }
   enterPhase(k, e, 'gather');
   // What was frozen or marked in this round was so under votes that are given back now.
-  e.frozen.clear();
-  e.balloted.clear();
-  e.epoch = 0;
+  forgetEpoch(e);
   e.pauseUntil = k.now + pauseMs;
   e.startedAt = k.now + pauseMs;
   e.round += 1;
   wake(k, turn, e.pauseUntil);
 }
 
+/** The freeze begins again with the votes in hand, by new looks. To give them back would have a slow voter come late in every round. */
+export function chooseAnew(k: Keeper, turn: Turn, e: Election): void {
+  forgetEpoch(e);
+  e.startedAt = k.now;
+  enterPhase(k, e, 'freeze');
+  wake(k, turn, k.now);
+}
+
+function forgetEpoch(e: Election): void {
+  e.frozen.clear();
+  e.balloted.clear();
+  e.epoch = 0;
+}
+
+/** A hold that was found may be out of the files: the worker before died between ALTER SYSTEM and the reload, and the next reload would end it. */
+export function isUnderHold(k: Keeper, e: Election): boolean {
+  return e.holdWritten && ownLink(k).obs?.names === holdNames;
+}
+
 /** A claim that did not succeed at once, or follows a lapse: until it succeeds this server acknowledges nothing. */
 export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
-  if (own.obs === null || own.obs.inRecovery || own.obs.names === holdNames) return;
+  if (own.obs === null || own.obs.inRecovery || isUnderHold(k, e)) return;
   // Names while no row knows of a wish are the user's own and not read yet: the hold would take their place for good. A claim without an end
   // has nothing else to keep it from acknowledging beside somebody.
   if (e.giveUpAt !== null && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '') return;

@@ -30,7 +30,11 @@ const phasesPerStep = 8;
 
 export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
-  if ((own.session !== 'open' || hasAskedInVain(e, own)) && ownServerGone(k, turn, e, own)) return;
+  if (
+    (own.session !== 'open' || hasAskedInVain(e, own) || hasLostOwnVote(e, own)) &&
+    ownServerGone(k, turn, e, own)
+  )
+    return;
   if (e.cause === 'failover' && isUndecided(e) && own.obs?.inRecovery === false) {
     // The worker before asked for that. From here on it is a claim, which ends.
     note(k, turn, 'election-aborted', { why: 'this server has left recovery' });
@@ -97,6 +101,12 @@ function isHopeless(k: Keeper, turn: Turn): boolean {
 function hasAskedInVain(e: Election, own: Link): boolean {
   const writes = e.phase === 'epoch' || e.phase === 'establish' || e.phase === 'names';
   return writes && own.openedAt > e.phaseAt;
+}
+
+/** Without it somebody else may count this server, and point it: what was proved of its log would hold no longer, and that ballot be written over. */
+function hasLostOwnVote({ phase, sent }: Election, own: Link): boolean {
+  const proves = phase === 'freeze' || phase === 'catch-up' || phase === 'fencing-command';
+  return own.vote === null && (proves || (phase === 'promote' && !sent.has('promote')));
 }
 
 /**

@@ -18,6 +18,7 @@ import {
 } from '../ranking.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { mayHaveMissedBranch } from '../sync/archive-readers.js';
+import { isKnownToFollow, isOnEarlierTimeline } from '../sync/earlier-timeline.js';
 import { isServed } from '../sync/established.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../types.js';
@@ -27,6 +28,7 @@ import { standsAside } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {
   abandon,
+  chooseAnew,
   enterPhase,
   failClaim,
   formerMasterIsHere,
@@ -37,7 +39,7 @@ import { freezeOne } from './freeze-node.js';
 import { won } from './new-master.js';
 import { hidesNewerRow, leadsNowhere } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
-import { awaitLateRivals, awaitRivals } from './rivals.js';
+import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs } from './stopping.js';
 import { awaitLease } from './voting.js';
 
@@ -58,6 +60,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!lookAtHeld(k, turn, e, held)) return;
   if (k.registry?.epoch !== e.baseEpoch) return newerEpoch(k, turn, e);
+  if (e.epoch > 0 && meetsLateBallot(k, e)) return chooseAnew(k, turn, e);
   if (e.epoch === 0 && awaitRivals(k, turn, e)) return;
   if (e.epoch === 0 && chooseEpoch(k, e)) return keepMaster(k, turn, e, held.length);
   if (e.cause === 'claim' && (k.registry?.syncWished ?? 0) > 0) holdMeanwhile(k, turn, e);
@@ -118,8 +121,9 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   if (awaitLateRivals(k, turn, e, registry)) return;
   const heldNames = new Set(heldVoters(k).map((voter) => voter.name));
   // Who has more of the timeline before shows as streaming each time it is refused (walreceiver.c); what this server sends tells.
-  const isLower = (name: string) => (linkOf(k, name)?.obs?.timeline ?? 0) < obs.timeline;
-  const strays = [...e.frozen].filter((name) => (isRowless(obs) || isLower(name)) && !isServed(obs, name));
+  const strays = [...e.frozen].filter((name) =>
+    isOnEarlierTimeline(k, name) ? !isKnownToFollow(k, name) : isRowless(obs) && !isServed(obs, name),
+  );
   if (strays.length > 0 && !due(k, turn, e.phaseAt + 2 * freezeBoundMs)) return;
   // Nobody knows what is on a log that cannot be compared with this one.
   const isKnown = (name: string) => {
@@ -243,6 +247,7 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     const obs = linkOf(k, voter.name)?.obs;
     return obs ? Math.max(obs.ballot, obs.registry?.epoch ?? 0) : 0;
   });
+  e.outbid = new Set(held.map(({ name }) => name));
   const known = registry?.epoch ?? 0;
   // Those who were given up may be a majority of the old cluster, and fight for epochs of their own: when they see this one, theirs is over.
   e.epoch = Math.max(known, ...seen) + (isForced(k) ? epochsOfTheLost : 1);

@@ -12,21 +12,15 @@ import { outvotedBy } from '../roles/tending.js';
 import type { Keeper } from '../state.js';
 import { mayHaveMissedBranch, watchArchiveReaders } from '../sync/archive-readers.js';
 import { isConfirmed } from '../sync/confirmation.js';
-import {
-  awaitFlush,
-  canEstablish,
-  flushedBy,
-  isEstablished,
-  isServed,
-  unableBoundMs,
-} from '../sync/established.js';
+import { isOnEarlierTimeline } from '../sync/earlier-timeline.js';
+import { awaitFlush, canEstablish, flushedBy, isEstablished, unableBoundMs } from '../sync/established.js';
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../sync/sync-plan.js';
 import { due, note, send, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
 import { canSpare, letLeave, tryVotes } from '../votes/lease.js';
 import { rowInForce, tellWitnesses } from '../votes/witness.js';
 import { streamsFrom } from '../watch/suspicion.js';
-import { enterPhase, waitUnderHold } from './election-round.js';
+import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { won } from './new-master.js';
 
 /** How long the wished standbys of a promotion may take before its epoch starts degraded. */
@@ -84,19 +78,14 @@ function syncOfNewEpoch(k: Keeper, e: Election, registry: Registry): SyncRow {
   return { wish: wish.text, members, needed: Math.min(wish.needed, members.length), wished: wish.needed };
 }
 
-/**
- * PostgreSQL lets commits go by what a standby says it has flushed, also where that is of the timeline before and beyond the point where this
- * one branched off (P31): who is on that one, and is sent nothing from here, may not be among the names.
- */
+/** Who is on a timeline before, and was not seen to follow in the freeze, may not be among the names (earlier-timeline.ts). */
 function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
-  const ours = ownLink(k).obs;
   // Degraded: R names who may hold acknowledged commits, and no commit waits for them.
-  if (ours === null || row.needed === 0) return row;
+  if (row.needed === 0) return row;
   const members = row.members.filter((name) => {
-    const link = linkOf(k, name);
     // With what a host comes back that was never seen nobody knows; the connection to a lost one shows as streaming until wal_sender_timeout.
-    if (!link?.obs) return hasFlushedHeld(k, e, name);
-    return link.obs.timeline >= ours.timeline || (link.session === 'open' && isServed(ours, name));
+    if (!linkOf(k, name)?.obs) return hasFlushedHeld(k, e, name);
+    return !isOnEarlierTimeline(k, name) || e.frozen.has(name);
   });
   if (members.length === 0) return { ...row, needed: 0 };
   return { ...row, members, needed: Math.min(row.needed, members.length) };
@@ -232,9 +221,12 @@ function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
 /** With sync off commits are acknowledged until then; they must not be any more when the votes are given back. */
 function isHoldProven(k: Keeper, turn: Turn, e: Election): boolean {
   if (e.holdProven) return true;
-  const own = ownLink(k);
-  const isSet = own.obs?.names === holdNames;
-  send(k, turn, own, isSet ? { kind: 'prove-hold' } : { kind: 'set-names', names: holdNames });
+  send(
+    k,
+    turn,
+    ownLink(k),
+    isUnderHold(k, e) ? { kind: 'prove-hold' } : { kind: 'set-names', names: holdNames },
+  );
   return false;
 }
 

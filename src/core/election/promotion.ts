@@ -213,6 +213,7 @@ export function ingestPromotion(
       return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'the files to be mended');
     }
   }
+  if (command.kind === 'set-names') e.holdWritten = command.names === holdNames && answer.kind !== 'busy';
   if (answer.kind === 'proven') e.holdProven = answer.proven;
   if (answer.kind === 'written' && (e.phase === 'epoch' || e.phase === 'establish')) {
     e.writtenLsn = answer.lsn;

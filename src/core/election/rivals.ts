@@ -59,6 +59,13 @@ export function ingestBallot(k: Keeper, e: Election, { voter, command, answer }:
   if (isPointed || (command.kind === 'write-witness' && command.ballot === e.epoch)) link.foughtFor = e.epoch;
 }
 
+/** A vote has come after the epoch was chosen, and its voter was counted in an election that this one knew nothing of. */
+export function meetsLateBallot(k: Keeper, e: Election): boolean {
+  const late = heldVoters(k).filter(({ name }) => !e.outbid.has(name));
+  for (const { name } of late) e.outbid.add(name);
+  return late.some(({ name }) => (linkOf(k, name)?.obs?.ballot ?? 0) > e.baseEpoch);
+}
+
 /** A held voter shows a ballot above every row that is not this worker's own: somebody fought for that epoch. */
 function wasFoughtFor(k: Keeper): boolean {
   const epoch = k.registry?.epoch ?? 0;

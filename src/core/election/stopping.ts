@@ -7,11 +7,12 @@ import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince } from '../links.js';
 import { isSettled } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
+import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
-import { holdNames, type Observation, type Voter } from '../types.js';
+import type { Observation, Voter } from '../types.js';
 import { heldVoters } from '../votes/lease.js';
 import { followsNobody, isStopped, mustStopFirst, stoppedConninfo } from '../watch/following.js';
-import { abandon } from './election-round.js';
+import { abandon, isUnderHold } from './election-round.js';
 import { isUnfinishedAhead } from './overtaken.js';
 
 /** Replay that blocks the switch of the stream is helped along after that. */
@@ -78,12 +79,13 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
 
 /**
  * A claim whose names of before are in force, after somebody has fought for an epoch. A node that is pointed here would let commits go before the
- * new row is established, and a row of that election, should there be one, is newer than they are. Once the hold shows, a new walsender counts for nothing.
+ * new row is established, and a row of that election, should there be one, is newer than they are. The same where a member of R may be unable to follow.
+ * Once the hold shows, a new walsender counts for nothing.
  */
 function wouldAcknowledge(k: Keeper, e: Election): boolean {
-  if (e.cause !== 'claim' || k.registry?.syncWished === 0 || e.epoch === e.baseEpoch + 1) return false;
-  const names = ownLink(k).obs?.names;
-  return names !== holdNames && names !== '';
+  if (e.cause !== 'claim' || k.registry?.syncWished === 0) return false;
+  if (isUnderHold(k, e) || ownLink(k).obs?.names === '') return false;
+  return e.epoch > e.baseEpoch + 1 || heldVoters(k).some(({ name }) => mayConfirmFalsely(k, name));
 }
 
 /**

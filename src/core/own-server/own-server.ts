@@ -45,6 +45,7 @@ export function enterStandby(k: Keeper, suspectAfter: number): void {
     strayedSince: null,
     missed: null,
     deadEndSince: null,
+    leftAt: Number.NEGATIVE_INFINITY,
     replayedTo: null,
     wal: null,
     saidStrayed: false,

@@ -1,25 +1,18 @@
 /** How a standby that is fenced, on a lost branch or stuck gets behind the master again. */
 
 import type { RejoinMode } from '../effects.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
+import { linkOf, observe, ownLink, seenSince, votersOf } from '../links.js';
 import { enterRejoin } from '../own-server/rejoin.js';
-import {
-  isLostBranch,
-  isOtherHistory,
-  isRowless,
-  isSettled,
-  mustBeRemade,
-  originsToKeep,
-} from '../ranking.js';
+import { isOtherHistory, isSettled, mustBeRemade } from '../ranking.js';
 import type { Keeper, Link, Role } from '../state.js';
 import { mayNeverSettle } from '../sync/archive-readers.js';
 import { isServed } from '../sync/established.js';
-import { due, note, send, type Turn } from '../turn.js';
+import { due, note, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Voter } from '../types.js';
-import { ballotText } from '../votes/ballot.js';
-import { isVoteGood, neededVotes, ownYouthMs, releaseVotes, tryVotes } from '../votes/lease.js';
-import { followsNobody, isPointedAt, nowhereConninfo } from '../watch/following.js';
+import { neededVotes, ownYouthMs, releaseVotes } from '../votes/lease.js';
+import { followsNobody, isPointedAt } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
+import { endWrongReceiver, followsDeadEnd, hasLeftSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
 
 type Standby = Extract<Role, { kind: 'standby' }>;
@@ -36,41 +29,6 @@ function strayBoundMs(k: Keeper): number {
 const replayBoundMs = 30_000;
 /** A lost branch is certain: it must not stream from whoever next answers at the address it points to. */
 const otherHistoryMs = 2000;
-
-/** How long a source that is not writable may stay so before who follows its unfinished promotion leaves it. */
-const deadEndMs = 300;
-
-/**
- * It followed a promotion that never got its row, or one that another has overtaken. Whoever was promoted may be copied from another
- * master, whose timeline can have the same number: this server must not stream from it then, so it is pointed nowhere before.
- */
-export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation): boolean {
-  const source = votersOf(k).find((voter) => voter.name !== k.settings.name && isPointedAt(ours, voter));
-  const link = source === undefined ? undefined : linkOf(k, source.name);
-  const isUnfinished = isRowless(ours) && link?.obs?.inRecovery !== false;
-  const isOvertaken = k.registry !== null && isLostBranch(ours, k.registry);
-  // An address that no voter has any more may still lead to the server that had it.
-  const isKnown = link !== undefined || (!followsNobody(ours) && ours.primaryConninfo.trim() !== '');
-  if (!isKnown || !isSettled(ours) || !(isUnfinished || isOvertaken)) {
-    role.deadEndSince = null;
-    return false;
-  }
-  role.deadEndSince ??= k.now;
-  const looks = link === undefined ? [ownLink(k)] : [ownLink(k), link];
-  for (const each of looks) observe(k, turn, each, deadEndMs / 3);
-  const until = role.deadEndSince + deadEndMs;
-  return due(k, turn, until) && looks.every((each) => each.session !== 'open' || each.obsAt >= until);
-}
-
-export function leaveDeadEnd(k: Keeper, turn: Turn, ours: Observation): void {
-  const self = voterNamed(k, k.settings.name);
-  const own = ownLink(k);
-  if (self === undefined || !mayLeave(k, turn)) return;
-  // Until the vote was in hand an election could be fought here: its ballot must not be overwritten by an older one.
-  if (!seenSince(own, own.vote?.grantedAt ?? own.openedAt)) return observe(k, turn, own, 0);
-  const conninfo = nowhereConninfo(self, ours.primaryConninfo, ballotText(ours.ballot, originsToKeep(ours)));
-  if (send(k, turn, own, { kind: 'follow', conninfo })) own.obsAt = Number.NEGATIVE_INFINITY;
-}
 
 /** How long a node stays because it is missed: whoever is gone for good must not keep it out of the cluster. */
 const missedBoundMs = 30_000;
@@ -111,7 +69,7 @@ export function comeBack(
   const isOwnClaim = theirs.names === holdNames && isPointedAt(ours, masterVoter);
   if (ours.ballot > (theirs.registry?.epoch ?? 0) && !isOwnClaim) {
     if (!followsDeadEnd(k, turn, role, ours)) return false;
-    leaveDeadEnd(k, turn, ours);
+    leaveDeadEnd(k, turn, role, ours);
     return true;
   }
   const stray: Stray = {
@@ -151,7 +109,7 @@ function unfence(k: Keeper, turn: Turn, stray: Stray): boolean {
 function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
   const { role, master, masterVoter, ours, lacksPromotion, otherHistory } = stray;
   // One that has just started follows whom its files name, who may have been copied from another history by the same number.
-  if (otherHistory && !followsNobody(ours) && ownYouthMs(k) > 0) leaveDeadEnd(k, turn, ours);
+  if (otherHistory && !followsNobody(ours) && ownYouthMs(k) > 0) leaveDeadEnd(k, turn, role, ours);
   // One that is refused again and again shows as streaming in up to half of the looks (P34).
   const getsOn = !lacksPromotion || stray.moves || isServed(stray.theirs, k.settings.name);
   const streaming = streamsFrom(ours, masterVoter) && getsOn;
@@ -198,7 +156,8 @@ function rejoin(k: Keeper, turn: Turn, stray: Stray, mode: RejoinMode, why: stri
   if (isMissed(k, turn, stray)) {
     if (ownLink(k).vote !== null) releaseVotes(k, turn);
   } else if (mayLeave(k, turn)) {
-    enterRejoin(k, turn, stray.master, mode, why);
+    const mayGetMore = mode === 'copy-other-history' && !hasLeftSource(k, turn, stray.role, stray.ours);
+    if (!mayGetMore) enterRejoin(k, turn, stray.master, mode, why);
   }
   return true;
 }
@@ -244,34 +203,4 @@ function isMissed(k: Keeper, turn: Turn, { role, master, masterVoter, theirs }: 
     note(k, turn, 'rejoin-waits', { staying: staying.length, voters: voters.length, needed });
   }
   return !due(k, turn, since + (voters.some(leavesFirst) ? afterOtherBoundMs : missedBoundMs));
-}
-
-/**
- * A server that is rewound or copied has no vote, and its data are no data meanwhile. So it leaves only with its own vote
- * in hand: then no majority counts on it. (Of a server that has just started nobody has the vote.)
- */
-function mayLeave(k: Keeper, turn: Turn): boolean {
-  if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0) return true;
-  const self = voterNamed(k, k.settings.name);
-  if (self !== undefined) tryVotes(k, turn, [self], 250);
-  return false;
-}
-
-/**
- * A WAL receiver that keeps streaming from somebody else although primary_conninfo says otherwise (paused or blocked
- * replay keeps the old stream alive): only this worker can end that process.
- */
-export function endWrongReceiver(
-  k: Keeper,
-  turn: Turn,
-  role: { receiverEndedAt: number },
-  ours: Observation,
-): void {
-  const { walReceiver } = ours;
-  if (walReceiver === null || walReceiver.host === null || ours.primaryConninfo.trim() === '') return;
-  const pointed = votersOf(k).find((voter) => isPointedAt(ours, voter));
-  if (pointed === undefined ? !followsNobody(ours) : streamsFrom(ours, pointed)) return;
-  if (!due(k, turn, role.receiverEndedAt + 1000)) return;
-  role.receiverEndedAt = k.now;
-  turn.effects.push({ kind: 'end-wal-receiver' });
 }

@@ -24,7 +24,8 @@ import { followsNobody } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { isMyTurn, isOutOfTurn, yieldsUntil } from '../watch/succession.js';
 import { judgeSuspicion, watchMaster } from '../watch/suspicion.js';
-import { comeBack, endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './coming-back.js';
+import { comeBack } from './coming-back.js';
+import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { isVoter } from './membership.js';
 
 type Standby = Extract<Role, { kind: 'standby' }>;
@@ -58,7 +59,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     if (!leftAlone && comeBack(k, turn, role, master, master.obs, obs)) return;
     if (own.vote !== null) releaseVotes(k, turn);
   } else if (followsDeadEnd(k, turn, role, obs)) {
-    leaveDeadEnd(k, turn, obs);
+    leaveDeadEnd(k, turn, role, obs);
   } else if (own.vote !== null) {
     // It was to be rejoined; with the master gone its vote is for whoever stands.
     releaseVotes(k, turn);

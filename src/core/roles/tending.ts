@@ -6,6 +6,7 @@ import { hasComeToRest, noteNotStopped } from '../election/stopping.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { isAskedToPromote, isOtherHistory, isSettled, originsToKeep } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
+import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, isIdle, note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
@@ -119,14 +120,23 @@ export function isOutvoted(k: Keeper, obs: Observation): boolean {
   return obs.ballot > (k.registry?.epoch ?? 0);
 }
 
-/** A voter that has such a ballot, by a look since its vote is held: before that nothing is changed there. */
+/**
+ * A voter that has such a ballot, by a look since its vote is held: before that nothing is changed there. Of several the one that was seen last:
+ * looks that show one ballot to be left over say nothing of an election after them.
+ */
 export function outvotedBy(k: Keeper): Link | undefined {
+  let last: Link | undefined;
   // In every turn of a master: what is hardly ever so is asked first.
   for (const { name } of votersOf(k)) {
     const link = linkOf(k, name);
-    if (link?.obs && isOutvoted(k, link.obs) && !isNewlyHeld(link) && isVoteGood(k, link)) return link;
+    if (link === undefined || !showsHigherBallot(k, link) || !isVoteGood(k, link)) continue;
+    if (last === undefined || link.obsDoneAt > last.obsDoneAt) last = link;
   }
-  return undefined;
+  return last;
+}
+
+function showsHigherBallot(k: Keeper, link: Link): boolean {
+  return link.obs !== null && isOutvoted(k, link.obs) && !isNewlyHeld(link);
 }
 
 export function heldLinks(k: Keeper): readonly Link[] {
@@ -139,7 +149,7 @@ export function heldLinks(k: Keeper): readonly Link[] {
  */
 export function isLeftOver(k: Keeper, turn: Turn, fought: Link): boolean | null {
   const since = fought.obsDoneAt;
-  const others = heldLinks(k).filter((link) => link !== fought);
+  const others = heldLinks(k).filter((link) => !showsHigherBallot(k, link));
   const awaited = others.filter((link) => !seenSince(link, since));
   const without = others.filter(
     (link) => seenSince(link, since) && link.obs !== null && !isOutvoted(k, link.obs),
@@ -194,6 +204,8 @@ function pointHere(
   if (mustStopFirst(obs, registry.epoch)) return stopFirst(k, turn, link, obs, voter);
   if (!hasComeToRest(k, turn, link)) return;
   if (isOtherHistory(obs, ours)) return keepAway(k, turn, link, obs, voter, registry.epoch);
+  // It leaves R first, as everybody does who has not streamed for T.
+  if (!isPointedAt(obs, self) && mayConfirmFalsely(k, voter.name)) return;
   const ballot = ballotText(registry.epoch, originsToKeep(obs));
   const conninfo = followConninfo(voter, obs.primaryConninfo, self, ballot, ours.primaryConninfo);
   const command: Command = { kind: 'follow', conninfo, slots: ours.slots ?? [] };

@@ -12,6 +12,7 @@ import { heldVoters, majorityOf } from '../votes/lease.js';
 import { isReplaced } from '../votes/same-voter.js';
 import { streamsFrom } from '../watch/suspicion.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
+import { isOnEarlierTimeline } from './earlier-timeline.js';
 import { flushedBy, namesStreaming } from './established.js';
 import { alteredNames, tendForeignNames } from './foreign-names.js';
 import { isSameName, parseStandbyNames } from './standby-names.js';
@@ -73,6 +74,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
       streams(obs, name) &&
       !lost(name) &&
       !mayHaveMissedBranch(k, name) &&
+      (!isOnEarlierTimeline(k, name) || flushedBy(k, m.establishedLsn).has(name)) &&
       !deniesStream(k, turn, name),
     lost,
     registered: (name) => registry.nodes.some((node) => node.name === name),

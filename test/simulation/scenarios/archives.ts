@@ -97,6 +97,13 @@ export const archives: readonly Scenario[] = [
         stage.until('n3 streams', () => stage.server('n2').senders.some(({ name }) => name === 'n3'));
         writeFor(stage, 'n2', 15);
       }),
-    without: without('who may have missed the branch does not join R', 'core/sync/master-sync.js'),
+    without: {
+      rule: 'who may have missed the branch does not join R',
+      // In the model it shows the timeline before, which keeps it out as well. A real one shows the new one.
+      replacements: ['!mayHaveMissedBranch(k, name)', '!isOnEarlierTimeline(k, name)'].flatMap((rule) =>
+        one('core/sync/master-sync.js', rule, 'true'),
+      ),
+      shows: /S2|S4/,
+    },
   },
 ];

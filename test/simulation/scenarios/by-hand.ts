@@ -164,7 +164,7 @@ export const byHand: readonly Scenario[] = [
     },
     without: {
       rule: 'who follows a promotion without a row is seen on the side of the candidate, too',
-      replacements: one('core/election/freeze.js', '!isServed(obs, name)', 'false'),
+      replacements: one('core/election/freeze.js', '!isKnownToFollow(k, name)', 'false'),
       shows: /S2/,
     },
   },

@@ -1,4 +1,6 @@
 /** A master that others have replaced, or are about to, and what could let its commits go all the same (I6, I8, I13, I16, I19). */
+
+import { holdNames } from '../../../src/core/types.js';
 import { unconfirmed } from '../mutation.js';
 import {
   isFull,
@@ -9,6 +11,16 @@ import {
   writesOn,
 } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+
+/** n1 is lost, and so is n2 with the row of its promotion, which nobody else has. */
+function promotedAndLost(stage: Stage): void {
+  stage.at('n2', 'promoting', () => stage.isolate('n2'));
+  stage.powerOff('n1');
+  stage.untilDecision('n2', 'promoted');
+  stage.run(300);
+  stage.powerOff('n2');
+}
 
 export const deposed: readonly Scenario[] = [
   {
@@ -50,11 +62,7 @@ export const deposed: readonly Scenario[] = [
     why: 'what a standby confirms for it is of the old epoch, and the row of that promotion is newer',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
-      stage.at('n2', 'promoting', () => stage.isolate('n2'));
-      stage.powerOff('n1');
-      stage.untilDecision('n2', 'promoted');
-      stage.run(300);
-      stage.powerOff('n2');
+      promotedAndLost(stage);
       stage.bootServerFirst('n1');
       stage.server('n1').filesAreBroken = true;
       stage.write('n1');
@@ -68,6 +76,31 @@ export const deposed: readonly Scenario[] = [
     without: {
       rule: 'after an election of somebody else a claim points nobody before its hold shows',
       replacements: one('core/election/stopping.js', 'if (wouldAcknowledge(k, e))', 'if (false)'),
+      shows: /S2/,
+    },
+  },
+  {
+    name: 'I8 a claim finds a hold that is in force and no longer in the files',
+    why: 'the worker before died between ALTER SYSTEM and the reload, and any reload brings the names back',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      const server = stage.server('n1');
+      promotedAndLost(stage);
+      server.alterSystem({ autoNames: holdNames });
+      stage.bootServerFirst('n1');
+      server.alterSystem({ autoNames: 'ANY 1 (n2, n3)' });
+      stage.until('n3 is pointed at n1', () => server.senders.length > 0);
+      stage.host('n1').stallWorker();
+      server.reload();
+      writesOn(stage, ['n1'], 500);
+      stage.powerOff('n1');
+      stage.heal('n2');
+      stage.bootServerFirst('n2');
+      stage.untilMaster('n2', 200_000);
+    },
+    without: {
+      rule: 'a claim writes the hold itself',
+      replacements: one('core/election/election-round.js', 'e.holdWritten &&', ''),
       shows: /S2/,
     },
   },

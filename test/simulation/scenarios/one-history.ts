@@ -187,7 +187,7 @@ export const oneHistory: readonly Scenario[] = [
     },
     without: {
       rule: 'a node leaves whom it followed into a lost branch, also while the new master is out of reach',
-      replacements: one('core/roles/coming-back.js', 'isLostBranch(ours, k.registry)', 'false'),
+      replacements: one('core/roles/leaving.js', 'isLostBranch(ours, k.registry)', 'false'),
       shows: /^S5: n5/,
     },
   },
@@ -215,7 +215,7 @@ export const oneHistory: readonly Scenario[] = [
       // The time in which a stream comes to rest hides it in this play, not in each.
       replacements: [
         ...one(
-          'core/roles/coming-back.js',
+          'core/roles/leaving.js',
           'if (!seenSince(own, own.vote?.grantedAt ?? own.openedAt))',
           'if (false)',
         ),

@@ -1,6 +1,7 @@
 /** All plays, by the file they are in. */
 import { archives } from './archives.js';
 import { askedToPromote } from './asked-to-promote.js';
+import { ballots } from './ballots.js';
 import { byHand } from './by-hand.js';
 import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
@@ -72,6 +73,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   rights,
   archives,
   deposed,
+  ballots,
 };
 
 export function playNamed(text: string): Scenario {

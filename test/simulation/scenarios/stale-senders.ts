@@ -1,41 +1,12 @@
 /** What pg_stat_replication shows of standbys that do not get anything (I10, I15, I25). */
 import { targetOf } from '../configuration.js';
-import { Connection } from '../network.js';
 import { removeWal } from '../process-faults.js';
-import { WalSender } from '../replication.js';
-import { releaseBy } from '../sync-replication.js';
-import { endOfTimeline } from '../wal.js';
-import { mustServe, writeOften } from './circumstances.js';
+import { mustServe, seemsDead, writeOften } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
-import { stallDisk } from './streams.js';
+import { asksForOldTimeline, backWithTail, strayMember } from './tails.js';
 
-/**
- * A standby that has more of the old timeline than the new master branched off from asks from the start of the segment on, gets that timeline up to
- * the fork, and asks again after wal_retrieve_retry_interval. Each time it shows as streaming for a moment, with its own end as what it has
- * flushed (PostgreSQL: walsender.c, XLogSendPhysical and WalSndLoop; walreceiver.c, XLogWalRcvSendReply).
- */
-function asksForOldTimeline(stage: Stage, name: string, master: string): void {
-  const { world, network } = stage.cluster;
-  const [standby, server] = [stage.server(name), stage.server(master)];
-  const again = () => {
-    const { primaryConninfo, shortRetry } = standby.configuration;
-    world.after(shortRetry ? 12 : 5000, again);
-    if (standby.life !== 'up' || !server.writable || targetOf(primaryConninfo).host !== master) return;
-    if (!network.connected(standby.machine, server.machine)) return;
-    const fork = endOfTimeline(server.branch, server.end, standby.branch.tli);
-    if (standby.branch.tli >= server.branch.tli || fork === null || fork >= standby.end) return;
-    const connection = new Connection(network, standby.machine, server.machine);
-    const sender = new WalSender(server, { message: () => undefined } as never, connection, name);
-    sender.state = 'streaming';
-    sender.flushed = standby.end;
-    sender.sent = fork;
-    server.senders.push(sender);
-    releaseBy(server, sender);
-    world.after(1, () => sender.end());
-  };
-  again();
-}
+const pointedAtOnce = one('core/roles/tending.js', 'mayConfirmFalsely(k, voter.name)', 'false');
 
 export const staleSenders: readonly Scenario[] = [
   {
@@ -123,28 +94,10 @@ export const staleSenders: readonly Scenario[] = [
     name: 'I12 the old master is back with more of its timeline as the next one dies',
     why: 'it shows as following the third one for moments, and PostgreSQL would let commits go by what it says',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
-    play(stage) {
-      for (const { server } of stage.cluster.hosts) server.seemsToStream = true;
-      withTail(stage);
-      stage.untilMaster('n2');
-      stage.writeThrough('n2');
-      stage.run(5000);
-      stage.powerOff('n2');
-      asksForOldTimeline(stage, 'n1', 'n3');
-      stage.heal('n1');
-      stage.boot('n1');
-      const master = stage.untilAnyMaster(['n3', 'n4']);
-      for (const name of ['n3', 'n4', 'n5']) if (name !== master) stage.stallStream(name);
-      for (let i = 0; i < 40; i++) {
-        stage.write(master);
-        stage.run(20);
-      }
-      stage.powerOff(master);
-      stage.run(60_000);
-    },
+    play: backWithTail,
     without: {
       rule: 'who is on a timeline before follows when this server sends to it',
-      replacements: one('core/election/freeze.js', '(isRowless(obs) || isLower(name))', 'isRowless(obs)'),
+      replacements: one('core/election/freeze.js', 'isOnEarlierTimeline(k, name)', 'false'),
       shows: /S2|S4/,
     },
   },
@@ -185,7 +138,14 @@ export const staleSenders: readonly Scenario[] = [
     },
     without: {
       rule: 'only who is in reach now is believed to follow',
-      replacements: one('core/election/new-epoch.js', "link.session === 'open' && isServed", 'isServed'),
+      replacements: [
+        ...one(
+          'core/election/new-epoch.js',
+          '|| e.frozen.has(name)',
+          '|| ownLink(k).obs.replication.some((row) => row.name === name)',
+        ),
+        ...pointedAtOnce,
+      ],
       shows: /S4/,
     },
   },
@@ -224,31 +184,89 @@ export const staleSenders: readonly Scenario[] = [
       shows: /S4/,
     },
   },
+  {
+    name: 'I12 a standby that is refused has said nothing yet when the candidate looks',
+    why: 'its walsender shows as streaming, and nothing that was flushed beyond what was sent',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
+    play: (stage) => backWithTail(stage, 6),
+    without: {
+      rule: 'who follows has said how much it has',
+      replacements: one('core/sync/earlier-timeline.js', 'flushLsn !== null && flushLsn >= received', 'true'),
+      shows: /S2|S4/,
+    },
+  },
+  {
+    name: 'I15 a dead walsender speaks for a member that cannot follow, in a claim',
+    why: 'it shows what that member had before it went on with the old timeline',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    play: claimsWithDeadSender,
+    without: {
+      rule: 'all that it has was sent from here',
+      replacements: one('core/sync/earlier-timeline.js', 'flushLsn >= received', 'true'),
+      shows: /S4/,
+    },
+  },
+  {
+    name: 'I15 a dead walsender speaks for a node that the claim has left out',
+    why: 'who streams and is near joins R',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    play: claimsWithDeadSender,
+    without: {
+      rule: 'who was seen on a timeline before joins R when it has flushed a row of this one',
+      replacements: one('core/sync/master-sync.js', '!isOnEarlierTimeline(k, name)', 'true'),
+      shows: /S4/,
+    },
+  },
+  {
+    name: 'I15 a member of the new R follows the master of before for a moment, whose claim comes to nothing',
+    why: 'its ballot is left over, and the new master would point it back while commits go by its word',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      const { network } = stage.cluster;
+      const [old, lost] = [stage.server('n1'), ['n3', 'n5']];
+      stage.at('n2', 'promoting', () => {
+        stage.cut(['n2', 'n4'], lost);
+        for (const name of lost) stage.endSessionOn(name, 'n2');
+      });
+      seemsDead(stage, 'n1', ['n2', 'n3', 'n4', 'n5']);
+      for (let i = 0; i < 300; i++) stage.write('n1');
+      stage.host('n1').killWorker();
+      stage.untilDecision('n2', 'promoted');
+      network.setSlow(old.machine, stage.server('n5').machine, 40);
+      stage.heal('n1', lost);
+      stage.host('n1').startWorker();
+      stage.until(
+        'n1 takes n3',
+        () => targetOf(stage.server('n3').configuration.primaryConninfo).host !== 'n2',
+      );
+      stage.cut('n1', 'n5');
+      stage.endSessionOn('n5', 'n1');
+      stage.until('n3 has the tail', () => stage.server('n3').end >= old.end, 3000);
+      stage.powerOff('n1');
+      stage.endSessionOn('n3', 'n1');
+      asksForOldTimeline(stage, 'n3', 'n2');
+      stage.heal('n2', 'n5');
+      stage.untilMaster('n2', 5000);
+      stage.run(500);
+      stage.heal('n2', 'n3');
+      for (const name of ['n4', 'n5']) stage.stallStream(name);
+      writeOften(stage, 'n2', 5000);
+    },
+    without: { rule: 'it leaves R before it is pointed here', replacements: pointedAtOnce, shows: /S4/ },
+  },
 ];
 
-/** n1 dies with WAL that nobody else has, and that nobody acknowledged. */
-function withTail(stage: Stage): void {
-  stage.run(1000);
-  stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
-  for (let i = 0; i < 300; i++) stage.write('n1');
-  stage.run(50);
-  stage.powerOff('n1');
-}
-
-/** n2 is promoted and cut off with n4 before its row is on a majority; n3 gets more of the timeline before from n1, which is lost again. */
-function strayMember(stage: Stage): void {
-  withTail(stage);
-  stage.at('n2', 'promoting', () => stage.cut(['n2', 'n4'], ['n3', 'n5']));
-  stage.untilDecision('n2', 'promoted');
-  stage.run(15_000);
-  stage.heal('n1', ['n3', 'n5']);
-  const release = stallDisk(stage.server('n5'));
-  const tail = stage.server('n1').end;
-  stage.boot('n1');
-  stage.until('n3 has the tail', () => stage.server('n3').end >= tail);
-  stage.powerOff('n1');
-  asksForOldTimeline(stage, 'n3', 'n2');
-  stage.resetStream('n5');
-  release();
-  stage.run(1000);
+/** The end of the connection by which n3 once followed never gets to n2. */
+function claimsWithDeadSender(stage: Stage): void {
+  stage.server('n3').seemsToStream = true;
+  stage.server('n3').recovery.refusedAfterMs = 2000;
+  strayMember(stage);
+  for (const { name, connection } of stage.server('n2').senders)
+    if (name === 'n3') connection.onEnd[1] = () => undefined;
+  stage.host('n3').killWorker();
+  stage.heal(['n2', 'n4'], ['n3', 'n5']);
+  stage.untilMaster('n2', 120_000);
+  stage.run(3000);
+  stage.cut('n2', ['n4', 'n5']);
+  writeOften(stage, 'n2', 6000);
 }

@@ -1,0 +1,33 @@
+/**
+ * Standbys on a timeline before this server's. One that has more of it than this server branched off from can never follow. Yet each time it asks
+ * it shows as streaming for a moment, and tells its own end as flushed: PostgreSQL lets commits up to there go by that (P31). No look tells where
+ * the branch is, so such a node is never both pointed here and among the names before it is known to follow.
+ */
+import { linkOf, ownLink } from '../links.js';
+import type { Keeper } from '../state.js';
+import { isOnThisHistory } from '../types.js';
+import { isSameName, parseStandbyNames } from './standby-names.js';
+
+/** By the last look at it; one that was never seen may be. */
+export function isOnEarlierTimeline(k: Keeper, name: string): boolean {
+  return (linkOf(k, name)?.obs?.timeline ?? 0) < (ownLink(k).obs?.timeline ?? 0);
+}
+
+/**
+ * All that it was seen to have was sent from here. Less proves nothing: a walsender shows as streaming before the first word of its standby,
+ * and one whose connection is dead goes on showing what that standby had then.
+ */
+export function isKnownToFollow(k: Keeper, name: string): boolean {
+  const received = linkOf(k, name)?.obs?.received;
+  const rows = (ownLink(k).obs?.replication ?? []).filter((row) => row.name === name && isOnThisHistory(row));
+  return rows.some(({ flushLsn }) => received !== undefined && flushLsn !== null && flushLsn >= received);
+}
+
+/** Would commits go by its word, if it were pointed here? By the row, or by names that have not followed the row yet. */
+export function mayConfirmFalsely(k: Keeper, name: string): boolean {
+  const { registry } = k;
+  if (registry === null || registry.syncWished === 0 || !isOnEarlierTimeline(k, name)) return false;
+  if (registry.syncNeeded > 0 && registry.syncMembers.includes(name)) return true;
+  const inForce = parseStandbyNames(ownLink(k).obs?.names ?? '');
+  return inForce.kind === 'parsed' && inForce.value.names.some((one) => isSameName(one, name));
+}
