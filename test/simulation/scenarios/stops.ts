@@ -85,10 +85,15 @@ export const stops: readonly Scenario[] = [
     why: 'until the old one streams, it goes on alone, and what it acknowledges is nowhere else',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
+      stage.server('n1').readsWalMs = 0;
       stage.run(5000);
       askSwitchover(stage, 'n2');
       stage.untilMaster('n2');
-      stage.run(5000);
+      // How long its server takes to start and to be rewound is chance; that its worker loses no time in between is not.
+      stage.until('n1 is up as a standby', () => stage.server('n1').life === 'up');
+      stage.run(500);
+      if (stage.decisions('rejoin-started', 'n1').length > 0) stage.untilDecided('n1', 'rejoined');
+      stage.run(2500);
       stage.powerOff('n2');
       mustServe(stage, 60_000);
     },
