@@ -64,6 +64,9 @@ export const noTrace: readonly Replacement[] = [
 /** A row counts as soon as it is on a majority, whatever has become of the votes. */
 export const unconfirmed = one('core/sync/confirmation.js', 'answered >= neededVotes(k)', 'true');
 
+/** A witness gets a row whatever its ballot. */
+export const rowBelowBallot = one('core/votes/witness.js', '(link.obs?.ballot ?? 0) <= row.epoch', 'true');
+
 export const cuts: readonly FaultKind[] = [
   'isolate',
   'isolate-one-way',

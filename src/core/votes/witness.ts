@@ -4,7 +4,7 @@
  * like one that a node has flushed, and whoever takes its vote reads it before judging.
  */
 
-import { linkOf, voterNamed, votersOf } from '../links.js';
+import { linkOf, observe, seenSince, voterNamed, votersOf } from '../links.js';
 import type { Keeper, Link } from '../state.js';
 import { isIdle, send, type Turn } from '../turn.js';
 import { compareRegistry, type Registry, type Voter } from '../types.js';
@@ -32,13 +32,16 @@ export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
 
 /**
  * Gives the row to every held witness that has an older one. Only rows whose promise holds: a node that has a row in its
- * WAL has everything before it, a witness has the row alone, and a later candidate will believe it.
+ * WAL has everything before it, a witness has the row alone, and a later candidate will believe it. Not to one with a higher ballot: that
+ * election has judged without this row.
  */
 export function tellWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   for (const link of heldWitnesses(k)) {
     const kept = link.obs?.registry ?? null;
     if (!isIdle(link) || (kept !== null && compareRegistry(kept, row) >= 0)) continue;
-    send(k, turn, link, { kind: 'write-witness', registry: row, ballot: 0 });
+    if (!seenSince(link, link.vote?.grantedAt ?? k.now)) observe(k, turn, link, 0);
+    else if ((link.obs?.ballot ?? 0) <= row.epoch)
+      send(k, turn, link, { kind: 'write-witness', registry: row, ballot: 0 });
   }
 }
 

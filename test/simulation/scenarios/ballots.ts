@@ -1,6 +1,7 @@
 /** Ballots that are left over from elections before, and what they could hide or be hidden by (I1, I7, I17). */
 import { ballotOf, ballotText } from '../../../src/core/votes/ballot.js';
-import { seemsDead, takesNobody, writesOn } from './circumstances.js';
+import { rowBelowBallot } from '../mutation.js';
+import { restartWorker, seemsDead, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -59,6 +60,38 @@ export const ballots: readonly Scenario[] = [
       rule: 'the epoch is chosen anew',
       replacements: one('core/election/freeze.js', 'meetsLateBallot(k, e)', 'false'),
       shows: /no lower ballot/,
+    },
+  },
+  {
+    name: 'I7 a promoted server gets the vote of a witness that was counted in a later election',
+    why: 'with the witness its row would be on a majority, after that election has passed it by',
+    setting: { nodes: 4, witnesses: 1, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4'] },
+    play(stage) {
+      stage.at('n2', 'promoting', () => {
+        stage.cut(['n2', 'n3'], ['n4', 'w1']);
+        stage.endSessionOn('n4', 'n2');
+      });
+      seemsDead(stage, 'n1', ['n2', 'n3', 'n4']);
+      stage.untilDecision('n2', 'promoted');
+      stage.heal('n1', 'n4');
+      stage.at('n1', 'nodes-frozen', () => {
+        stage.isolate('n1');
+        stage.endSessionOn('w1', 'n1');
+      });
+      restartWorker(stage);
+      stage.untilDecision('n1', 'nodes-frozen');
+      stage.heal('n2', 'w1');
+      const { epoch } = stage.row('n2');
+      stage.never(
+        'the row of n2 is on a majority',
+        3000,
+        () => stage.cluster.watcher.established?.row.epoch === epoch,
+      );
+    },
+    without: {
+      rule: 'a witness gets no row below its ballot',
+      replacements: rowBelowBallot,
+      shows: /is on a majority/,
     },
   },
   {

@@ -1,4 +1,5 @@
 /** Promotions that nobody but the promoted server knows of: their old master did not notice, or they never got their row. */
+import { rowBelowBallot } from '../mutation.js';
 import { restartWorker, seemsDead } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario, type Without } from './scenario.js';
@@ -159,11 +160,10 @@ export const unnoticed: readonly Scenario[] = [
     },
     without: {
       rule: 'in doubt the master changes nothing',
-      replacements: one(
-        'core/roles/master.js',
-        'm.lapsedAt !== null || leftOver === null',
-        'm.lapsedAt !== null',
-      ),
+      replacements: [
+        ...one('core/roles/master.js', 'm.lapsedAt !== null || leftOver === null', 'm.lapsedAt !== null'),
+        ...rowBelowBallot,
+      ],
       shows: /S3/,
     },
   },
