@@ -56,7 +56,8 @@ export class Checkers implements ServerWatcher {
   longestGap = 0;
   readonly #world: World;
   readonly #excuses: Excuses;
-  readonly #promoted: { readonly epoch: number; readonly branch: Branch }[] = [];
+  /** Promotions, and claims that wrote their row. */
+  readonly #elected: { readonly epoch: number; readonly branch: Branch }[] = [];
   readonly #acked = new Set<Branch>();
   readonly #recordOf = new WeakMap<Registry, RowRecord>();
 
@@ -120,20 +121,23 @@ export class Checkers implements ServerWatcher {
     }
   }
 
-  /** By a candidate or a claim, after a promotion had passed it by: no master ever went by that row. */
+  /** By a candidate or a claim, after a later election had passed it by: no master ever went by that row. */
   #isSpreadTooLate(record: RowRecord): boolean {
     const writer = this.#serverNamed(record.branch.writer);
     if (writer?.writable === true && namesOf(writer.configuration) !== holdNames) return false;
-    const later = this.#promoted.filter(({ epoch }) => epoch > record.row.epoch);
+    const later = this.#elected.filter(({ epoch }) => epoch > record.row.epoch);
     return later.some(({ branch }) => !this.#includes(branch, branch.tip, record));
   }
 
-  /** A witness has the row alone, without the WAL before it. */
+  /** A witness has the row alone, without the WAL before it. It stands for the rows of that epoch which it was made from. */
   kept(server: Server, row: Registry): void {
     const record = this.#recordOf.get(row);
     if (record === undefined) return;
-    record.flushedBy.add(server.name);
-    this.#judgeEstablished(record);
+    for (const each of record.branch.rows) {
+      if (each.row.epoch !== row.epoch || each.lsn > record.lsn) continue;
+      each.flushedBy.add(server.name);
+      this.#judgeEstablished(each);
+    }
   }
 
   /** In that history, or taken over into it from a witness. */
@@ -153,7 +157,10 @@ export class Checkers implements ServerWatcher {
 
   rowWritten(server: Server): void {
     const record = server.branch.rows.at(-1);
-    if (record !== undefined) this.#recordOf.set(record.row, record);
+    if (record !== undefined) {
+      this.#recordOf.set(record.row, record);
+      this.#elected.push({ epoch: record.row.epoch, branch: server.branch });
+    }
     this.#holdsMembers(server, server.branch.acked, 'when a row was written');
   }
 
@@ -237,7 +244,7 @@ export class Checkers implements ServerWatcher {
 
   promoted(server: Server): void {
     this.promotions += 1;
-    this.#promoted.push({ epoch: ballotOf(server.configuration.primaryConninfo), branch: server.branch });
+    this.#elected.push({ epoch: ballotOf(server.configuration.primaryConninfo), branch: server.branch });
     if (this.steady) this.#rule('L2', `${server.name} was promoted without a cause`);
   }
 
