@@ -156,8 +156,9 @@ function rejoin(k: Keeper, turn: Turn, stray: Stray, mode: RejoinMode, why: stri
   if (isMissed(k, turn, stray)) {
     if (ownLink(k).vote !== null) releaseVotes(k, turn);
   } else if (mayLeave(k, turn)) {
-    const mayGetMore = mode === 'copy-other-history' && !hasLeftSource(k, turn, stray.role, stray.ours);
-    if (!mayGetMore) enterRejoin(k, turn, stray.master, mode, why);
+    const { role, ours, masterVoter } = stray;
+    const mayStayPointed = mode !== 'copy-other-history' && isPointedAt(ours, masterVoter);
+    if (mayStayPointed || hasLeftSource(k, turn, role, ours)) enterRejoin(k, turn, stray.master, mode, why);
   }
   return true;
 }

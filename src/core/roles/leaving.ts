@@ -46,8 +46,6 @@ export function leaveDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observa
   const self = voterNamed(k, k.settings.name);
   const own = ownLink(k);
   if (self === undefined || !mayLeave(k, turn)) return;
-  // Until the vote was in hand an election could be fought here: its ballot must not be overwritten by an older one.
-  if (!seenSince(own, own.vote?.grantedAt ?? own.openedAt)) return observe(k, turn, own, 0);
   const conninfo = nowhereConninfo(self, ours.primaryConninfo, ballotText(ours.ballot, originsToKeep(ours)));
   if (!due(k, turn, role.leftAt + leaveAgainMs) || !send(k, turn, own, { kind: 'follow', conninfo })) return;
   role.leftAt = k.now;
@@ -76,9 +74,17 @@ function hasSource(obs: Observation): boolean {
  * in hand: then no majority counts on it. (Of a server that has just started nobody has the vote.)
  */
 export function mayLeave(k: Keeper, turn: Turn): boolean {
-  if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0) return true;
+  if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0) return isSeenWithVote(k, turn);
   const self = voterNamed(k, k.settings.name);
   if (self !== undefined) tryVotes(k, turn, [self], 250);
+  return false;
+}
+
+/** Until the vote was in hand an election could be fought here: neither its ballot nor what it brought may be overlooked. */
+function isSeenWithVote(k: Keeper, turn: Turn): boolean {
+  const own = ownLink(k);
+  if (seenSince(own, own.vote?.grantedAt ?? own.openedAt)) return true;
+  observe(k, turn, own, 0);
   return false;
 }
 

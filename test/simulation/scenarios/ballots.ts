@@ -1,7 +1,8 @@
 /** Ballots that are left over from elections before, and what they could hide or be hidden by (I1, I7, I17). */
 import { ballotOf, ballotText } from '../../../src/core/votes/ballot.js';
 import { rowBelowBallot } from '../mutation.js';
-import { restartWorker, seemsDead, takesNobody, writesOn } from './circumstances.js';
+import { restartWorker, seemsDead, takesNobody, workerStartsServer, writesOn } from './circumstances.js';
+import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -113,8 +114,43 @@ export const ballots: readonly Scenario[] = [
     },
     without: {
       rule: 'the stream ends before the data are given up',
-      replacements: one('core/roles/coming-back.js', 'if (!mayGetMore)', 'if (true)'),
+      replacements: one(
+        'core/roles/coming-back.js',
+        "mode !== 'copy-other-history' && isPointedAt(ours, masterVoter)",
+        'true',
+      ),
       shows: /gets nothing any more/,
+    },
+  },
+  {
+    name: 'I17 a fenced node gets a failed promotion in the moment in which it finds the master',
+    why: 'by its last look a rewind would do, which sees no difference between two timelines of one number',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      stage.at('n2', 'promoting', () => {
+        stage.isolate('n2');
+        stage.isolate('n3');
+        stage.cluster.world.after(2, () => killWorkerAndGuard(stage.host('n2')));
+      });
+      stage.powerOff('n1');
+      stage.untilDecision('n2', 'promoting');
+      stage.server('n3').alterSystem({ fenced: true });
+      stage.server('n3').reload();
+      workerStartsServer(stage, 'n1');
+      stage.untilMaster('n1');
+      takesNobody(stage, 'n3');
+      stage.at('n3', 'rejoin-started', () => stage.heal('n3', 'n2'));
+      stage.heal('n3', 'n1');
+      stage.untilDecision('n3', 'rejoined');
+    },
+    without: {
+      rule: 'before a rewind, too, it leaves whoever is not the master',
+      replacements: one(
+        'core/roles/coming-back.js',
+        "'copy-other-history' && isPointedAt(ours, masterVoter)",
+        "'copy-other-history'",
+      ),
+      shows: /S5/,
     },
   },
 ];

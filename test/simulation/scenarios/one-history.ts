@@ -214,11 +214,7 @@ export const oneHistory: readonly Scenario[] = [
       rule: 'a node looks at its ballot once more when it has its own vote',
       // The time in which a stream comes to rest hides it in this play, not in each.
       replacements: [
-        ...one(
-          'core/roles/leaving.js',
-          'if (!seenSince(own, own.vote?.grantedAt ?? own.openedAt))',
-          'if (false)',
-        ),
+        ...one('core/roles/leaving.js', 'return isSeenWithVote(k, turn)', 'return true'),
         ...one('core/election/stopping.js', 'restMs = 100', 'restMs = 0'),
       ],
       shows: /overwritten by an older one/,
