@@ -2,10 +2,10 @@
 
 import { formatLsn, type Lsn } from './lsn.js';
 import { isHandedTo, isInMaintenance, priorityOf } from './plan.js';
-import type { Observation, Promotion, Registry, Voter } from './types.js';
+import { compareRegistry, type Observation, type Promotion, type Registry, type Voter } from './types.js';
 import { made, type Origin, originOf, toldOrigins } from './votes/ballot.js';
 
-export interface Candidate {
+export interface Candidate extends LogEnd {
   readonly name: string;
   readonly seqno: number;
   /** Its own promotion in this epoch died before the row: it has all that a majority had, and others cannot pass it by. */
@@ -14,10 +14,6 @@ export interface Candidate {
   readonly handedOver: boolean;
   readonly formerMaster: boolean;
   readonly inSyncSet: boolean;
-  readonly epoch: number;
-  readonly promotionId: string | null;
-  readonly timeline: number;
-  readonly received: Lsn;
   readonly priority: number;
 }
 
@@ -52,14 +48,22 @@ function isTooLate(obs: Observation): boolean {
 }
 
 /**
- * On a timeline that nobody has to wait for: its promotion came too late, or no election fought for it and it is shorter than `ours`. Nothing
+ * On a timeline that nobody has to wait for: its promotion came too late, or no election fought for it and it is shorter than `ours`, or older. Nothing
  * was proved before, and it lacks what this one has.
  */
 export function isLostPromotion(obs: Observation, ours: Observation): boolean {
   const unfinished = unfinishedOf(obs);
   if (unfinished === null || obs.timeline <= ours.timeline) return false;
   if (isTooLate(obs)) return true;
-  return obs.received < ours.received && unfinished.epoch <= (obs.registry?.epoch ?? 0);
+  return (
+    (obs.received < ours.received || hasNewerSyncRow(ours, obs.registry)) &&
+    unfinished.epoch <= (obs.registry?.epoch ?? 0)
+  );
+}
+
+/** Commits may have been acknowledged by a set that `row` knows nothing of. */
+export function hasNewerSyncRow({ registry }: Observation, row: Registry | null): boolean {
+  return registry !== null && row !== null && registry.syncWished > 0 && compareRegistry(registry, row) > 0;
 }
 
 /** A node that may lead. */
@@ -84,16 +88,24 @@ export interface LogEnd {
   readonly promotionId: string | null;
   readonly timeline: number;
   readonly received: Lsn;
+  /** No row tells of that timeline: `promotionId` is of the one before, which other promotions may have left by the same number. */
+  readonly rowless: boolean;
 }
 
 export function logEndOf(obs: Observation): LogEnd {
   const { registry, timeline, received } = obs;
-  return { epoch: registry?.epoch ?? 0, promotionId: registry?.promotionId ?? null, timeline, received };
+  return {
+    epoch: registry?.epoch ?? 0,
+    promotionId: registry?.promotionId ?? null,
+    timeline,
+    received,
+    rowless: isRowless(obs),
+  };
 }
 
 /** Written after the same promotion: these two logs differ by their length only. */
 function isSameReign(a: LogEnd, b: LogEnd): boolean {
-  return a.timeline === b.timeline && a.promotionId === b.promotionId;
+  return !a.rowless && a.timeline === b.timeline && a.promotionId === b.promotionId;
 }
 
 /**
@@ -113,17 +125,11 @@ export function isSettled(obs: Observation): boolean {
   return !obs.inRecovery || (obs.readToEnd && obs.replayed >= obs.received);
 }
 
-/**
- * May `theirs` be compared with a log of which everything is known? Two that end with a promotion without a row pass for
- * one reign by their numbers and are not: what is not replayed may hold that row.
- */
+/** May `theirs` be compared with a log of which everything is known? Outside one reign what is not replayed may hold a row. */
 export function isComparable(theirs: Observation, ours: Observation): boolean {
   // A registry that cannot be read (a right was lost) tells nothing of what it has.
   if (theirs.registry === null) return false;
-  return (
-    isSettled(theirs) ||
-    (theirs.readToEnd && !isRowless(theirs) && isSameReign(logEndOf(theirs), logEndOf(ours)))
-  );
+  return isSettled(theirs) || (theirs.readToEnd && isSameReign(logEndOf(theirs), logEndOf(ours)));
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Promotions that never got their row, as the master of before meets them. */
 import { linkOf, ownLink, seenSince, votersOf } from '../links.js';
-import { isLostPromotion, isRowless, isSettled } from '../ranking.js';
+import { hasNewerSyncRow, isLostPromotion, isRowless, isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { compareRegistry, type Observation, type Registry } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
@@ -45,9 +45,12 @@ export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
 
 /** Its branch is passed by, but not the row from before that branch: it may be established, and that node the only one of this majority to have it. */
 export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
-  const ours = ownLink(k).obs?.registry;
-  if (!ours || theirs.registry === null) return false;
-  return compareRegistry(theirs.registry, rowInForce(k, ours)) > 0 && leadsNowhere(k, theirs);
+  const ours = ownLink(k).obs;
+  if (!ours?.registry || theirs.registry === null) return false;
+  const row = rowInForce(k, ours.registry);
+  // A later timeline makes this log the one that is ahead, though somebody may have made it in psql while the master went on.
+  if (isRowless(ours) && hasNewerSyncRow(theirs, row)) return true;
+  return compareRegistry(theirs.registry, row) > 0 && leadsNowhere(k, theirs);
 }
 
 /** On a timeline that this node lacks, and not one that leads nowhere. */

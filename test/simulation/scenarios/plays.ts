@@ -15,6 +15,7 @@ import { liveness } from './liveness.js';
 import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
 import { newcomers } from './newcomers.js';
+import { newerRows } from './newer-rows.js';
 import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
@@ -74,6 +75,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   archives,
   deposed,
   ballots,
+  'newer-rows': newerRows,
 };
 
 export function playNamed(text: string): Scenario {

@@ -1,0 +1,56 @@
+/** A node has a newer row than the one that a decision goes by, and must not be passed over (I13). */
+import { mustServe, promotedHalf } from './circumstances.js';
+import { one, type Scenario } from './scenario.js';
+
+const passesNewerRow = one('core/election/overtaken.js', 'hasNewerSyncRow(theirs, row)', 'false');
+
+export const newerRows: readonly Scenario[] = [
+  {
+    name: 'I13 two promotions without a row have one number, and the master kept its place in between',
+    why: 'they have the same promotion before them, and the longer log is the one that lacks an epoch',
+    setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
+    play(stage) {
+      promotedHalf(stage);
+      for (let i = 0; i < 600; i++) stage.write('n2');
+      stage.bootServerFirst('n1');
+      stage.untilMaster('n1');
+      stage.run(40_000);
+      stage.writeThrough('n1');
+      stage.host('n2').startWorker();
+      stage.server('n1').crash('kill -9');
+      stage.untilDecision('n1', 'promoting');
+      stage.run(1);
+      stage.host('n1').stallWorker();
+      stage.until('n4 has the second promotion', () => stage.server('n4').branch.tli === 2);
+      stage.powerOff('n1', 'n5');
+      stage.heal('n4');
+      stage.run(120_000);
+    },
+    without: {
+      rule: 'ends without a row are of no reign: the epoch comes first',
+      replacements: [...one('core/ranking.js', '!a.rowless &&', ''), ...passesNewerRow],
+      shows: /S2|S3/,
+    },
+  },
+  {
+    name: 'I13 a member of R is promoted in psql while it is cut off, and the master gives it up and is lost',
+    why: 'its timeline is the later one, and by its own row it has every commit',
+    setting: { nodes: 3, names: 'ANY 2 (n1, n2, n3)' },
+    play(stage) {
+      stage.isolate('n2');
+      stage.server('n2').recovery.requestPromotion();
+      stage.until('n2 is writable', () => stage.server('n2').writable);
+      for (let i = 0; i < 600; i++) stage.write('n2');
+      stage.run(40_000);
+      stage.writeThrough('n1');
+      stage.powerOff('n1');
+      stage.heal('n2');
+      mustServe(stage, 180_000);
+    },
+    without: {
+      rule: 'who has a newer row is not of the majority of a candidate without one',
+      replacements: passesNewerRow,
+      shows: /S2|S3/,
+    },
+  },
+];
