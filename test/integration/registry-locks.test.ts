@@ -108,6 +108,12 @@ describe('a transaction that holds the row of the registry', { concurrency: fals
     };
     await setNames(`set synchronous_standby_names = 'away'`);
     try {
+      // The checkpointer switches waiting on, and takes a reload in before its next checkpoint.
+      await until('the names show', async () => {
+        const { rows } = await client1.query('show synchronous_standby_names');
+        return rows[0]?.synchronous_standby_names === 'away';
+      });
+      await servers.master.query('checkpoint');
       // Every commit that notifies waits behind this one, until a standby has it.
       const job = client1.query('begin; create table jobs (); notify jobs; commit');
       await until('it waits', async () => {

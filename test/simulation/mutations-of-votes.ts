@@ -148,12 +148,8 @@ export const mutationsOfVotes: readonly Mutation[] = [
       'if (false)',
     ),
     unguarded: true,
-    seeds: [70],
+    play: 'I2 sync off: the machine of the master sleeps',
     caughtBy: ['S1'],
-    wish: 'off',
-    kinds: ['pause-machine', 'isolate'],
-    aims: ['master'],
-    settings: { keepaliveTimeMs: 5000, keepaliveCount: 3, leaseTtlMs: 14_500 },
   },
   {
     name: 'no guard',

@@ -1,4 +1,5 @@
 /** Wall clocks that jump: each server tells by its own how long ago something was said there (I2, I21). */
+import { writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -43,6 +44,20 @@ export const clocks: readonly Scenario[] = [
       rule: 'what was said before a jump of the clock counts as missed',
       replacements: one('core/lease-trace.js', ' || wasSetForward(k, link, now)', ''),
       shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I2 sync off: the machine of the master sleeps through a failover, and wakes up behind a cut',
+    why: 'by its monotonic clock the lease has just been renewed',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { leaseTtlMs: 14_000 } },
+    play(stage) {
+      stage.writeThrough('n1');
+      const since = stage.now;
+      stage.isolate('n1');
+      stage.host('n1').pause();
+      stage.untilMaster('n2');
+      stage.host('n1').unpause(stage.now - since);
+      writesOn(stage, ['n2', 'n1'], 10_000);
     },
   },
 ];
