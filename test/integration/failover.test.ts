@@ -131,18 +131,22 @@ describe('failover of three servers with synchronous replication', { concurrency
       const [lagging, ahead] = three.cluster.nodes.filter(({ name }) => name !== old.name);
       assert.ok(lagging !== undefined && ahead !== undefined);
       await old.server.query('create table bulk (t text)');
+      const position = async ({ server }: TestNode, what: string) => {
+        const [row] = await server.query<{ at: string }>(`select ${what} - '0/0'::pg_lsn as at`);
+        return Number(row?.at);
+      };
+      const [received, replayed] = ['pg_last_wal_receive_lsn()', 'pg_last_wal_replay_lsn()'];
       await ahead.server.query('select pg_wal_replay_pause()');
+      await until('one has paused, and the other has replayed more', async () => {
+        const paused = await ahead.server.query(`select where pg_get_wal_replay_pause_state() = 'paused'`);
+        return paused.length > 0 && (await position(ahead, replayed)) < (await position(lagging, replayed));
+      });
       const [receiver] = await lagging.server.query<{ pid: number }>('select pid from pg_stat_wal_receiver');
       assert.ok(receiver !== undefined);
       process.kill(receiver.pid, 'SIGSTOP');
       // More than what fits into the buffers of the connection.
       await old.server.query(`insert into bulk select repeat('x', 1000) from generate_series(1, 30000)`);
       await three.untilWriting();
-      const position = async ({ server }: TestNode, what: string) => {
-        const [row] = await server.query<{ at: string }>(`select ${what} - '0/0'::pg_lsn as at`);
-        return Number(row?.at);
-      };
-      const [received, replayed] = ['pg_last_wal_receive_lsn()', 'pg_last_wal_replay_lsn()'];
       const lag = (await position(ahead, received)) - (await position(lagging, received));
       assert.ok(lag > 16_000_000, `it lags by ${lag} bytes`);
       assert.ok((await position(ahead, replayed)) < (await position(lagging, replayed)));

@@ -60,7 +60,6 @@ export class Checkers implements ServerWatcher {
   readonly #elected: { readonly epoch: number; readonly branch: Branch }[] = [];
   readonly #acked = new Set<Branch>();
   readonly #recordOf = new WeakMap<Registry, RowRecord>();
-
   readonly #serverNamed: (name: string) => Server | undefined;
 
   constructor(world: World, excuses: Excuses, serverNamed: (name: string) => Server | undefined) {
@@ -205,8 +204,9 @@ export class Checkers implements ServerWatcher {
     const earlier = this.reigns.find((reign) => reign.branch === branch);
     const present = this.reigns.at(-1);
     // An answer that was on its way, maybe the first of its server, which was frozen before: the commit is in the history that the
-    // present reign began with, nothing is acknowledged beside it.
-    if (present !== undefined && holds(present.branch, Number.POSITIVE_INFINITY, branch, lsn)) return true;
+    // present reign began with, or the next one will begin with; nothing is acknowledged beside it.
+    const later = [present?.branch, this.established?.branch].filter((one) => one !== branch);
+    if (later.some((one) => one && holds(one, Number.POSITIVE_INFINITY, branch, lsn))) return true;
     if (earlier !== undefined && !this.#isMasterAgain(server, present)) {
       if (this.#excuses.asyncPause(server)) {
         this.allowedOverlaps += 1;
