@@ -109,6 +109,8 @@ export interface MissingWal {
   readonly idleSince: number;
 }
 
+export type Standby = Extract<Role, { kind: 'standby' }>;
+
 export type Role =
   /** wasMaster: this worker held the lease until its server went away. */
   | {

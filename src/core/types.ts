@@ -106,6 +106,11 @@ export function isOnThisHistory({ state, sentLsn, flushLsn }: ReplicationRow): b
   return state === 'streaming' && sentLsn !== null && (flushLsn === null || sentLsn >= flushLsn);
 }
 
+/** That standby has this server's history on its disk, up to `lsn` at least. */
+export function hasFlushed(row: ReplicationRow, lsn: Lsn): boolean {
+  return isOnThisHistory(row) && row.flushLsn !== null && row.flushLsn >= lsn;
+}
+
 /** States by which a worker shows that its server is no master: dead, or to start as a standby only. */
 export const fencedStates: readonly string[] = ['fenced', 'rejoining'];
 

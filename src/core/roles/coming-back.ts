@@ -4,7 +4,7 @@ import type { RejoinMode } from '../effects.js';
 import { linkOf, observe, ownLink, seenSince, votersOf } from '../links.js';
 import { enterRejoin } from '../own-server/rejoin.js';
 import { isOtherHistory, isSettled, mustBeRemade } from '../ranking.js';
-import type { Keeper, Link, Role } from '../state.js';
+import type { Keeper, Link, Standby } from '../state.js';
 import { mayNeverSettle } from '../sync/archive-readers.js';
 import { isServed } from '../sync/established.js';
 import { due, note, type Turn } from '../turn.js';
@@ -14,8 +14,6 @@ import { followsNobody, isPointedAt } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
 import { endWrongReceiver, followsDeadEnd, hasLeftSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
-
-type Standby = Extract<Role, { kind: 'standby' }>;
 
 /** Tries in vain make it longer, up to here. The source may have been out of reach all that time, and is there now. */
 const longestStrayBoundMs = 120_000;

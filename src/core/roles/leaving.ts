@@ -1,9 +1,9 @@
 /** How a standby's own worker takes it away from its source: with the own vote in hand, and until the stream is over. */
 
-import { hasComeToRest, noteNotStopped } from '../election/stopping.js';
+import { hasComeToRest, noteNotStopped, stoppedLookMs } from '../election/stopping.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { isLostBranch, isRowless, isSettled, originsToKeep } from '../ranking.js';
-import type { Keeper, Role } from '../state.js';
+import type { Keeper, Standby } from '../state.js';
 import { due, send, type Turn } from '../turn.js';
 import type { Observation } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
@@ -11,10 +11,6 @@ import { isVoteGood, ownYouthMs, tryVotes } from '../votes/lease.js';
 import { followsNobody, isPointedAt, nowhereConninfo } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
 
-type Standby = Extract<Role, { kind: 'standby' }>;
-
-/** A stream that is to end is looked at so often. */
-const stoppedLookMs = 100;
 /** Where the files have a mistake it takes no effect. */
 const leaveAgainMs = 1000;
 /** How long a source that is not writable may stay so before who follows its unfinished promotion leaves it. */

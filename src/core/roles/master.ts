@@ -32,6 +32,7 @@ import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Vote
 import {
   canSpare,
   heldVoters,
+  isNewlyHeld,
   leaseUntil,
   letLeave,
   neededVotes,
@@ -42,7 +43,7 @@ import { tellWitnesses } from '../votes/witness.js';
 import { isPointedAt } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
 import { decideMembership, ingestMembership } from './membership.js';
-import { isLeftOver, isNewlyHeld, isOutvoted, outvotedBy, tend } from './tending.js';
+import { isLeftOver, isOutvoted, outvotedBy, tend } from './tending.js';
 
 /** How often the master looks at its own server: this is how soon a lost or returned standby is noticed. */
 function ownLookMs(k: Keeper): number {

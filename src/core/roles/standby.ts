@@ -15,7 +15,7 @@ import {
 import { enterDown } from '../own-server/own-server.js';
 import { handoverIn, isInMaintenance, priorityOf } from '../plan.js';
 import { isAskedToPromote } from '../ranking.js';
-import type { Keeper, Role } from '../state.js';
+import type { Keeper, Standby } from '../state.js';
 import { due, note, send, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, type Observation } from '../types.js';
 import { releaseVotes } from '../votes/lease.js';
@@ -27,8 +27,6 @@ import { judgeSuspicion, watchMaster } from '../watch/suspicion.js';
 import { comeBack } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { isVoter } from './membership.js';
-
-type Standby = Extract<Role, { kind: 'standby' }>;
 
 const readingLookMs = 500;
 const heirLookMs = 100;

@@ -2,7 +2,7 @@
 
 import { keywordOf } from '../conninfo.js';
 import type { Command } from '../effects.js';
-import { hasComeToRest, noteNotStopped } from '../election/stopping.js';
+import { hasComeToRest, noteNotStopped, stoppedLookMs } from '../election/stopping.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { isAskedToPromote, isOtherHistory, isSettled, originsToKeep } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
@@ -10,7 +10,7 @@ import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, isIdle, note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
-import { heldVoters, isVoteGood, neededVotes } from '../votes/lease.js';
+import { heldVoters, isNewlyHeld, isVoteGood, neededVotes } from '../votes/lease.js';
 import {
   followConninfo,
   followsNobody,
@@ -21,9 +21,6 @@ import {
   stoppedConninfo,
 } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
-
-/** A node whose stream is to end is looked at so often. */
-const stoppedLookMs = 100;
 
 /** Keeps a node whose vote is held behind this master. One command at a time; the next turn goes on. */
 export function tend(k: Keeper, turn: Turn, link: Link): void {
@@ -158,10 +155,6 @@ export function isLeftOver(k: Keeper, turn: Turn, fought: Link): boolean | null 
   for (const link of awaited) observe(k, turn, link, 0);
   const isLate = due(k, turn, since + pollDeadlineMs(k.settings));
   return awaited.length === 0 || isLate ? false : null;
-}
-
-export function isNewlyHeld(link: Link): boolean {
-  return link.vote !== null && !seenSince(link, link.vote.grantedAt);
 }
 
 /** Until it is copied afresh a lost branch may stream from nobody: PostgreSQL would not tell its history from this one. */

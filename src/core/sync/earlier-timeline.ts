@@ -5,7 +5,7 @@
  */
 import { linkOf, ownLink } from '../links.js';
 import type { Keeper } from '../state.js';
-import { isOnThisHistory } from '../types.js';
+import { hasFlushed } from '../types.js';
 import { isSameName, parseStandbyNames } from './standby-names.js';
 
 /** By the last look at it; one that was never seen may be. */
@@ -19,8 +19,8 @@ export function isOnEarlierTimeline(k: Keeper, name: string): boolean {
  */
 export function isKnownToFollow(k: Keeper, name: string): boolean {
   const received = linkOf(k, name)?.obs?.received;
-  const rows = (ownLink(k).obs?.replication ?? []).filter((row) => row.name === name && isOnThisHistory(row));
-  return rows.some(({ flushLsn }) => received !== undefined && flushLsn !== null && flushLsn >= received);
+  const rows = ownLink(k).obs?.replication ?? [];
+  return received !== undefined && rows.some((row) => row.name === name && hasFlushed(row, received));
 }
 
 /** Would commits go by its word, if it were pointed here? By the row, or by names that have not followed the row yet. */

@@ -5,13 +5,7 @@ import type { Lsn } from '../lsn.js';
 import type { Master } from '../master-state.js';
 import type { Keeper } from '../state.js';
 import type { Turn } from '../turn.js';
-import {
-  failoverTimeMs,
-  isOnThisHistory,
-  type Observation,
-  type Registry,
-  type ReplicationRow,
-} from '../types.js';
+import { failoverTimeMs, hasFlushed, isOnThisHistory, type Observation, type Registry } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
 import { keepersOf } from '../votes/witness.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
@@ -30,10 +24,6 @@ export function flushedBy(k: Keeper, lsn: Lsn): ReadonlySet<string> {
 /** Is that node sent this server's history? */
 export function isServed({ replication }: Observation, name: string): boolean {
   return replication.some((row) => row.name === name && isOnThisHistory(row));
-}
-
-function hasFlushed(row: ReplicationRow, lsn: Lsn): boolean {
-  return isOnThisHistory(row) && row.flushLsn !== null && row.flushLsn >= lsn;
 }
 
 /**

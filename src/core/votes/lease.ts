@@ -3,7 +3,7 @@
  * until its last answered renewal was sent + lease_ttl - margin. The lease is a majority of good votes.
  */
 import { missedOn } from '../lease-trace.js';
-import { endSession, everybody, linkOf, observe, votersOf } from '../links.js';
+import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, isIdle, send, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from '../types.js';
@@ -39,6 +39,11 @@ function goodUntil(k: Keeper, link: Link): number {
 
 export function isVoteGood(k: Keeper, link: Link): boolean {
   return goodUntil(k, link) > k.now;
+}
+
+/** Not looked at since its vote is held: until then others could change it. */
+export function isNewlyHeld(link: Link): boolean {
+  return link.vote !== null && !seenSince(link, link.vote.grantedAt);
 }
 
 export function heldVoters(k: Keeper): readonly Voter[] {

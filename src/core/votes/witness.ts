@@ -4,11 +4,11 @@
  * like one that a node has flushed, and whoever takes its vote reads it before judging.
  */
 
-import { linkOf, observe, seenSince, voterNamed, votersOf } from '../links.js';
+import { linkOf, observe, voterNamed, votersOf } from '../links.js';
 import type { Keeper, Link } from '../state.js';
 import { isIdle, send, type Turn } from '../turn.js';
 import { compareRegistry, type Registry, type Voter } from '../types.js';
-import { isVoteGood } from './lease.js';
+import { isNewlyHeld, isVoteGood } from './lease.js';
 
 /** Witnesses whose vote is held, also those that only ask to become voters. */
 function heldWitnesses(k: Keeper): readonly Link[] {
@@ -39,7 +39,7 @@ export function tellWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   for (const link of heldWitnesses(k)) {
     const kept = link.obs?.registry ?? null;
     if (!isIdle(link) || (kept !== null && compareRegistry(kept, row) >= 0)) continue;
-    if (!seenSince(link, link.vote?.grantedAt ?? k.now)) observe(k, turn, link, 0);
+    if (isNewlyHeld(link)) observe(k, turn, link, 0);
     else if ((link.obs?.ballot ?? 0) <= row.epoch)
       send(k, turn, link, { kind: 'write-witness', registry: row, ballot: 0 });
   }

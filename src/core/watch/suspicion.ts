@@ -6,11 +6,9 @@
 import { parseConninfo } from '../conninfo.js';
 import { linkOf, masterLink, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { remembering } from '../recent.js';
-import type { Arrived, Keeper, Link, Role, Suspicion } from '../state.js';
+import type { Arrived, Keeper, Link, Standby, Suspicion } from '../state.js';
 import { due, note, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, type Observation, pollDeadlineMs, type Voter } from '../types.js';
-
-type Standby = Extract<Role, { kind: 'standby' }>;
 
 /** Host and port a conninfo leads to, as pg_stat_wal_receiver would show them. */
 export const addressOf = remembering((conninfo): { readonly host: string; readonly port: number } | null => {

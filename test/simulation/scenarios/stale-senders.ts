@@ -191,7 +191,11 @@ export const staleSenders: readonly Scenario[] = [
     play: (stage) => backWithTail(stage, 6),
     without: {
       rule: 'who follows has said how much it has',
-      replacements: one('core/sync/earlier-timeline.js', 'flushLsn !== null && flushLsn >= received', 'true'),
+      replacements: one(
+        'core/sync/earlier-timeline.js',
+        'hasFlushed(row, received)',
+        "(hasFlushed(row, 0n) || (row.state === 'streaming' && row.flushLsn === null))",
+      ),
       shows: /S2|S4/,
     },
   },
@@ -202,7 +206,7 @@ export const staleSenders: readonly Scenario[] = [
     play: claimsWithDeadSender,
     without: {
       rule: 'all that it has was sent from here',
-      replacements: one('core/sync/earlier-timeline.js', 'flushLsn >= received', 'true'),
+      replacements: one('core/sync/earlier-timeline.js', 'hasFlushed(row, received)', 'hasFlushed(row, 0n)'),
       shows: /S4/,
     },
   },

@@ -38,7 +38,7 @@ export function asksForOldTimeline(stage: Stage, name: string, master: string, s
 }
 
 /** n1 dies with WAL that nobody else has, and that nobody acknowledged. */
-export function withTail(stage: Stage): void {
+function withTail(stage: Stage): void {
   stage.run(1000);
   stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
   for (let i = 0; i < 300; i++) stage.write('n1');
