@@ -21,6 +21,8 @@ export class LocalServer implements OwnServer {
   readonly #emit: Emit;
   readonly #ownConninfo: string;
   #hasNodes = false;
+  /** How often the server was to be fenced: a start as master that has waited over one of them would take the mark away. */
+  #retirements = 0;
   /** Told with the start that succeeds, which may not be the first one after it. */
   #madeAnew = '';
   /** The last processes of that server may still be there, and take no session. */
@@ -58,6 +60,7 @@ export class LocalServer implements OwnServer {
 
   /** Dead first, then marked: votes are given back only when both are done. */
   retire(names: string | null): void {
+    this.#retirements += 1;
     const retired = async () => {
       if (this.#stopped?.holds() === true) return this.#mark(names);
       // First of all, so that a supervisor's restart between the two steps brings up no master.
@@ -121,6 +124,7 @@ export class LocalServer implements OwnServer {
   }
 
   start(as: 'standby' | 'master'): void {
+    const retirements = this.#retirements;
     const started = async () => {
       const stopped = this.#stopped;
       this.#stopped = null;
@@ -129,6 +133,8 @@ export class LocalServer implements OwnServer {
       this.#unmarked = null;
       const made = await finishUnfinished(this.#control, this.#nodeName);
       if (made !== '') this.#madeAnew = made;
+      if (as === 'master' && this.#retirements !== retirements)
+        throw new Error('the server was fenced before it could be started as the master it was');
       await this.#control.start(startBoundMs, as);
       const detail = this.#madeAnew;
       this.#madeAnew = '';

@@ -205,6 +205,8 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       role.retryAt = k.now + restartPauseMs;
       return;
     case 'server-started':
+      // Of a handover that was broken off, and the server has been fenced since.
+      if (role.server === 'retiring' || role.server === 'retire-again' || role.server === 'retired') return;
       if (event.ok) {
         note(k, turn, 'server-started', event.detail === '' ? {} : { detail: event.detail });
         lookAnew(k);
