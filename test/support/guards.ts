@@ -20,8 +20,9 @@ export function guardsOf(node: TestNode): readonly number[] {
 
 /** Server, worker and guard end at once, as if the host had lost its power. */
 export async function losePower(node: TestNode): Promise<void> {
-  for (const pid of guardsOf(node)) process.kill(pid, 'SIGKILL');
+  // The worker first: it would start another guard.
   node.worker.killNow();
+  for (const pid of guardsOf(node)) process.kill(pid, 'SIGKILL');
   node.server.kill();
   await node.worker.kill();
 }
