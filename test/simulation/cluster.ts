@@ -28,6 +28,9 @@ export interface Topology {
 
 export const systemIdentifier = '7000000000000000001';
 
+/** What a worker that wakes up may take to end its server. */
+const wakingMs = 100;
+
 export class Cluster implements Surroundings {
   readonly topology: Topology;
   readonly world: World;
@@ -237,6 +240,8 @@ export class Cluster implements Surroundings {
     // still its guard comes late by what was lost; a worker that ran before notices that by wall time.
     const knowsNoPause = isIdle || host.workerSince >= host.awakeAt;
     if (now - host.awakeAt < (knowsNoPause && host.lostMs > 0 ? 2 * leaseTtlMs : 1000)) return true;
+    // Frozen together with its worker, which ends it as soon as it runs.
+    if (now - server.thawedAt < wakingMs && now - host.runningSince < wakingMs) return true;
     if (this.#isUndecided(host)) return true;
     if (host.guard.armed) return false;
     const isUnattended = isIdle || now - host.runningSince < 2 * leaseTtlMs;

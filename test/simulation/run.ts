@@ -163,6 +163,8 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
   const { settings } = cluster.topology;
   const graceMs = boundInT * settings.keepaliveTimeMs * settings.keepaliveCount;
   const step = 5000;
+  // Another server in the place of a witness is a fault that lasts until people end it.
+  let lastFaultAt = healed;
   let writesAt = -1;
   let wholeAt = -1;
   while (world.now < healed + wholeBoundMs + graceMs && wholeAt < 0 && watcher.violations.length === 0) {
@@ -172,10 +174,10 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
     const writes = watcher.lastAcknowledged > world.now - step - 4000 && watcher.lastAcknowledged > healed;
     // A paused master goes on without a majority, and cannot end the pause without one.
     if (world.now > healed + witnessAfterMs && (!writes || isPaused(cluster)))
-      for (const witness of cluster.witnesses) bringBack(witness);
+      for (const witness of cluster.witnesses) if (bringBack(witness)) lastFaultAt = world.now;
     if (world.now > healed + operatorAfterMs) mendBroken(cluster);
     if (writes && writesAt < 0) writesAt = world.now;
-    if (writesAt < 0 && world.now > healed + writesBoundMs + graceMs) {
+    if (writesAt < 0 && world.now > lastFaultAt + writesBoundMs + graceMs) {
       watcher.violate(
         'L1',
         `no writes ${writesBoundMs + graceMs} ms after the last fault: ${describe(cluster)}`,

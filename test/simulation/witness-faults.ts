@@ -34,10 +34,10 @@ export function forgetOriginal(server: Server): void {
   originals.delete(server);
 }
 
-/** Nobody can be master to register the new one: operators bring the old one back, with its disk. */
-export function bringBack(server: Server): void {
+/** Nobody can be master to register the new one: operators bring the old one back, with its disk. False where it was never replaced. */
+export function bringBack(server: Server): boolean {
   const original = originals.get(server);
-  if (original === undefined) return;
+  if (original === undefined) return false;
   originals.delete(server);
   server.crash('the original comes back');
   server.address = original.address;
@@ -45,6 +45,7 @@ export function bringBack(server: Server): void {
   server.kept.clear();
   for (const [token, row] of original.kept) server.kept.set(token, row);
   startWitness(server);
+  return true;
 }
 
 export const witnessEffects = {
