@@ -1,4 +1,5 @@
 /** The worker of a healthy master is restarted, and a moment later its host is lost: what its claim has done to R in between (I15, I25). */
+import { holdNames } from '../../../src/core/types.js';
 import { mustServe, restartWorker, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -86,6 +87,25 @@ export const restarts: readonly Scenario[] = [
         'false',
       ),
       shows: /server-retired/,
+    },
+  },
+  {
+    name: 'I25 a worker dies between writing the hold and the reload, and one walsender reads it',
+    why: 'every session shows the right names, and the only synchronous standby counts for nothing',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
+    play(stage) {
+      const server = stage.server('n1');
+      server.alterSystem({ autoNames: holdNames });
+      // It was late for the reload before.
+      server.senders.find(({ name }) => name === 'n2')?.reload();
+      restartWorker(stage);
+      stage.untilDecision('n1', 'lease-kept');
+      mustServe(stage, 30_000);
+    },
+    without: {
+      rule: 'a master that has kept its epoch writes its names once more',
+      replacements: one('core/sync/master-sync.js', ' && !m.namesInDoubt', ''),
+      shows: /^L1: /,
     },
   },
 ];
