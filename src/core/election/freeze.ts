@@ -106,7 +106,9 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   if (obs === null || obs.registry === null || !seenSince(own, e.phaseAt)) return;
   const registry = rowInForce(k, obs.registry);
   if (standsAside(k, turn, e)) return;
-  if (e.cause === 'failover' && forbidsPromotion(registry, k.settings.name, obs)) {
+  // A timeline made in psql is ahead of a node that has the pause.
+  const rows = [registry, k.registry ?? registry];
+  if (e.cause === 'failover' && rows.some((row) => forbidsPromotion(row, k.settings.name, obs))) {
     note(k, turn, 'election-aborted', { why: 'the cluster is paused' });
     return abandon(k, turn, e, k.settings.keepaliveTimeMs);
   }

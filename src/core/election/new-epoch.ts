@@ -17,7 +17,7 @@ import { awaitFlush, canEstablish, flushedBy, isEstablished, unableBoundMs } fro
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../sync/sync-plan.js';
 import { due, note, send, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
-import { canSpare, letLeave, tryVotes } from '../votes/lease.js';
+import { canSpare, heldVoters, letLeave, tryVotes } from '../votes/lease.js';
 import { rowInForce, tellWitnesses } from '../votes/witness.js';
 import { streamsFrom } from '../watch/suspicion.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
@@ -131,10 +131,17 @@ function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean
   return false;
 }
 
-/** Sync is wished by the row in force, or by the files of this server, which the new epoch's row will go by. */
+/** Sync is wished by the row in force, by the files of this server, which the new epoch's row will go by, or by a row that lags. */
 export function willSync(k: Keeper, e: Election): boolean {
   const { registry } = k;
-  return registry !== null && (registry.syncWished > 0 || syncOfNewEpoch(k, e, registry).wished > 0);
+  if (registry === null) return false;
+  return registry.syncWished > 0 || syncOfNewEpoch(k, e, registry).wished > 0 || lagsWithSync(k, e);
+}
+
+/** The row that ended sync may be on no majority. Who is elected next by the one before waits for no rival (rivals.ts). */
+function lagsWithSync(k: Keeper, e: Election): boolean {
+  const counted = [...heldVoters(k).map(({ name }) => name), ...e.balloted];
+  return counted.some((name) => (linkOf(k, name)?.obs?.registry?.syncWished ?? 0) > 0);
 }
 
 export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {

@@ -107,6 +107,9 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   if (e.sent.has('promote')) {
     if (seenSince(own, e.phaseAt) && own.obs?.inRecovery === false) {
       note(k, turn, 'promoted', { tookMs: Math.round(k.now - e.phaseAt) });
+      // Its stream has gone on until the request. Whoever finds that row takes every rival to be under hold (rivals.ts).
+      if (e.sent.has('without hold') && (own.obs.registry?.syncWished ?? 0) > 0)
+        return fail(k, turn, 'sync was switched on in the last moment, and commits are not held');
       enterPhase(k, e, 'epoch');
       return walkEpoch(k, turn, e);
     }
@@ -143,6 +146,7 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   // A startup process that hangs leaves its stream alone: the old master could be back, and count this server among its standbys.
   if (own.obs?.walReceiver != null) turn.effects.push({ kind: 'end-wal-receiver' });
   e.sent.add('promote');
+  if (!willSync(k, e)) e.sent.add('without hold');
   note(k, turn, 'promoting', details);
 }
 

@@ -1,13 +1,13 @@
 /**
  * Sync off: who fought for an epoch since the last row may have been promoted, and acknowledges at once. Its votes may be
  * free on their voters' side while it still believes in them (reset connections), so its lease is waited for like a
- * master's. With sync wished it acknowledges nothing before its row is on a majority, and that row is seen.
+ * master's. One that met a row that wishes sync acknowledges nothing before its own row is on a majority, and that row is seen.
  */
 
 import type { Election } from '../election-state.js';
 import { linkOf, votersOf } from '../links.js';
 import { isAskedToPromote } from '../ranking.js';
-import type { Arrived, Keeper } from '../state.js';
+import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
@@ -19,7 +19,7 @@ import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
 export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
   const until = rivalsEndAt(k, e);
   e.rivalsUntil = until;
-  if ((k.registry?.syncWished ?? 0) > 0) return false;
+  if ((k.registry?.syncWished ?? 0) > 0 && foughtOver(k).every(showedSyncToRival)) return false;
   if (k.now >= until) {
     if (!e.sent.has('rivals')) return false;
     // What was looked at before the wait says nothing any more.
@@ -66,13 +66,17 @@ export function meetsLateBallot(k: Keeper, e: Election): boolean {
   return late.some(({ name }) => (linkOf(k, name)?.obs?.ballot ?? 0) > e.baseEpoch);
 }
 
-/** A held voter shows a ballot above every row that is not this worker's own: somebody fought for that epoch. */
-function wasFoughtFor(k: Keeper): boolean {
+/** Held voters that show a ballot above every row that is not this worker's own: somebody fought for that epoch. */
+function foughtOver(k: Keeper): readonly Link[] {
   const epoch = k.registry?.epoch ?? 0;
-  return heldVoters(k).some(({ name }) => {
-    const link = linkOf(k, name);
-    return link?.obs != null && link.obs.ballot > epoch && link.obs.ballot !== link.foughtFor;
-  });
+  return heldVoters(k)
+    .flatMap(({ name }) => linkOf(k, name) ?? [])
+    .filter(({ obs, foughtFor }) => obs !== null && obs.ballot > epoch && obs.ballot !== foughtFor);
+}
+
+/** Else the row that switched sync on may have been on no majority, and whoever wrote that ballot was promoted without the hold (`willSync`). */
+function showedSyncToRival({ obs }: Link): boolean {
+  return obs?.registry?.syncWished !== 0;
 }
 
 /** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have lost the votes. */
@@ -88,7 +92,7 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
 
 function rivalsEndAt(k: Keeper, e: Election): number {
   const never = Number.NEGATIVE_INFINITY;
-  if (!wasFoughtFor(k)) return never;
+  if (foughtOver(k).length === 0) return never;
   const votes = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote ?? null);
   const granted = Math.max(...votes.map((vote) => (vote === null ? never : vote.grantedAt + vote.ttlMs)));
   const ends = rivals(k, e).map(({ name }) => {

@@ -2,13 +2,13 @@
 
 import type { Election } from '../election-state.js';
 import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links.js';
-import { handoverIn, isHandedTo } from '../plan.js';
+import { isHandedTo } from '../plan.js';
 import { mustBeRemade } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { due, note, randomBetween, type Turn } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
 import { heldVoters, isForced, isGivenUpBy, missedUntil, neededVotes, tryVotes } from '../votes/lease.js';
-import { abandon, enterPhase, isFresh } from './election-round.js';
+import { abandon, enterPhase, isFresh, staysStandby } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
 /** How long to try for votes that a dying worker is about to give back. */
@@ -128,8 +128,7 @@ export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   // By a look of this round: what it was before says nothing of a server that was promoted since.
   const link = masterLink(k);
   const seen = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
-  // In a handover that is broken off it is started as the master again, until its files are marked.
-  const isStandby = seen?.inRecovery === true && (seen.fenced || handoverIn(k.registry) === null);
+  const isStandby = seen !== null && staysStandby(seen, k.registry);
   return isStandby || isGivenUpBy(k, oldMaster);
 }
 

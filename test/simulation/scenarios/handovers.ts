@@ -162,8 +162,8 @@ export const handovers: readonly Scenario[] = [
     without: {
       rule: 'in a handover only a fenced standby has let go',
       replacements: one(
-        'core/election/voting.js',
-        '(seen.fenced || handoverIn(k.registry) === null)',
+        'core/election/election-round.js',
+        '(obs.fenced || handoverIn(registry) === null)',
         'true',
       ),
       shows: /S1/,

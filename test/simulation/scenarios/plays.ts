@@ -19,6 +19,7 @@ import { newerRows } from './newer-rows.js';
 import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
+import { otherRows } from './other-rows.js';
 import { outlivedPromises } from './outlived.js';
 import { ownWord } from './own-word.js';
 import { passedOver } from './passed-over.js';
@@ -76,6 +77,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   deposed,
   ballots,
   'newer-rows': newerRows,
+  'other-rows': otherRows,
 };
 
 export function playNamed(text: string): Scenario {

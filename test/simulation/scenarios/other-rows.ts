@@ -1,0 +1,119 @@
+/** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21, I29). */
+import { namesOf } from '../configuration.js';
+import { withPause } from '../planned-work-model.js';
+import { seemsDead, workerStartsServer, writesOn } from './circumstances.js';
+import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+import { stallDisk } from './streams.js';
+
+/** n1 alone has the row that switches sync on. It is cut off, and up again as a standby. */
+function switchesOnAlone(stage: Stage): void {
+  const server = stage.server('n1');
+  server.writeRow = (row, basis) => {
+    Reflect.deleteProperty(server, 'writeRow');
+    stage.isolate('n1');
+    return server.writeRow(row, basis);
+  };
+  server.alterSystem({ userNames: 'ANY 1 (n2, n3)' });
+  server.reload();
+  stage.until('n1 has the row', () => stage.row('n1').syncWished > 0);
+  stage.powerOff('n1');
+  workerStartsServer(stage, 'n1');
+}
+
+export const otherRows: readonly Scenario[] = [
+  {
+    name: 'I21 one node is elected by a row with sync off, and the next one by the row that switches it on',
+    why: 'the first one was promoted without the hold',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      switchesOnAlone(stage);
+      stage.at('n2', 'promoting', () => {
+        seemsDead(stage, 'n2', ['n3']);
+        stage.heal('n1', 'n3');
+      });
+      stage.untilDecision('n2', 'promoted');
+      writesOn(stage, ['n1', 'n2'], 15_000);
+    },
+    without: {
+      rule: 'the lease of a rival is waited for unless it has met a row that wishes sync',
+      replacements: one('core/election/rivals.js', 'foughtOver(k).every(showedSyncToRival)', 'true'),
+      shows: /S1|S2/,
+    },
+  },
+  {
+    name: 'I8 the row that switches sync on gets to a candidate after it has decided',
+    why: 'the next candidate finds sync wished on the only voter that both have held',
+    setting: { nodes: 7, names: '', neverMaster: ['n3', 'n4', 'n5', 'n6', 'n7'] },
+    play(stage) {
+      const first = ['n2', 'n4', 'n5'];
+      stage.cut(['n6', 'n7'], first);
+      stage.at('n2', 'promoting', () => {
+        // What a WAL receiver of n2 brings in the last moment, and n2 passes on to one of its followers.
+        stage.cut('n2', first);
+        const { branch, end } = stage.server('n1');
+        for (const name of ['n2', 'n3']) stage.server(name).recovery.received(branch, end);
+        seemsDead(stage, 'n2', ['n3']);
+        stage.heal('n1', ['n3', 'n6', 'n7']);
+      });
+      switchesOnAlone(stage);
+      stage.untilDecision('n2', 'promoted');
+      // Until its processes are gone it acknowledges as with sync off (SPEC.md, section 9).
+      stage.run(100);
+      writesOn(stage, ['n1', 'n2'], 15_000);
+    },
+    without: {
+      rule: 'a server that comes out of recovery with such a row and without the hold is fenced',
+      replacements: one('core/election/promotion.js', "e.sent.has('without hold')", 'false'),
+      shows: /S1|S2|S4/,
+    },
+  },
+  {
+    name: 'I8 one node is elected by the row that switches sync off, and the next one by the row before',
+    why: 'the second one takes every rival to be under hold',
+    setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: ['n4', 'n5'] },
+    play(stage) {
+      const lagging = ['n4', 'n5'];
+      stage.isolate('n2');
+      stage.cut('n1', lagging);
+      stage.wishNames('');
+      stage.until('n3 is without the hold', () => namesOf(stage.server('n3').configuration) === '', 8000);
+      stage.powerOff('n1');
+      const stalls = lagging.map((name) => stallDisk(stage.server(name)));
+      stage.at('n3', 'promoting', () => {
+        seemsDead(stage, 'n3', lagging);
+        for (const end of stalls) end();
+        stage.heal('n2', lagging);
+      });
+      stage.untilDecision('n3', 'promoted');
+      writesOn(stage, ['n2', 'n3'], 15_000);
+    },
+    without: {
+      rule: 'a promotion holds commits while the row of one of its voters wishes sync',
+      replacements: one('core/election/new-epoch.js', '|| lagsWithSync(k, e)', ''),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I29 a standby that was promoted in psql meets one that has not replayed the pause',
+    why: 'its timeline is the later one, and its own row has no pause',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.isolate('n2');
+      stage.server('n2').recovery.requestPromotion();
+      stage.run(40_000);
+      stage.server('n3').recovery.paused = true;
+      const row = stage.row('n1');
+      stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
+      stage.run(5000);
+      stage.isolate('n1');
+      stage.heal('n2', 'n3');
+      writesOn(stage, ['n1', 'n2'], 90_000, undefined, 200);
+    },
+    without: {
+      rule: 'a pause in the newest row that was seen forbids a promotion, too',
+      replacements: one('core/election/freeze.js', '[registry, k.registry ?? registry]', '[registry]'),
+      shows: /S1|S3/,
+    },
+  },
+];
