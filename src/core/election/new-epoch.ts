@@ -16,7 +16,7 @@ import { isOnEarlierTimeline } from '../sync/earlier-timeline.js';
 import { awaitFlush, canEstablish, flushedBy, isEstablished, unableBoundMs } from '../sync/established.js';
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../sync/sync-plan.js';
 import { due, note, send, type Turn } from '../turn.js';
-import { failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
+import { compareRegistry, failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
 import { canSpare, heldVoters, letLeave, tryVotes } from '../votes/lease.js';
 import { rowInForce, tellWitnesses } from '../votes/witness.js';
 import { streamsFrom } from '../watch/suspicion.js';
@@ -141,7 +141,10 @@ export function willSync(k: Keeper, e: Election): boolean {
 /** The row that ended sync may be on no majority. Who is elected next by the one before waits for no rival (rivals.ts). */
 function lagsWithSync(k: Keeper, e: Election): boolean {
   const counted = [...heldVoters(k).map(({ name }) => name), ...e.balloted];
-  return counted.some((name) => (linkOf(k, name)?.obs?.registry?.syncWished ?? 0) > 0);
+  const rows = counted.flatMap((name) => linkOf(k, name)?.obs?.registry ?? []);
+  const ours = ownLink(k).obs?.registry ?? null;
+  // Between an older row and this one there may be one that wishes sync.
+  return rows.some((row) => row.syncWished > 0 || (ours !== null && compareRegistry(row, ours) < 0));
 }
 
 export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {

@@ -55,6 +55,8 @@ function isWaiting(k: Keeper, turn: Turn, e: Election, until: number): boolean {
 export function ingestBallot(k: Keeper, e: Election, { voter, command, answer }: Arrived): void {
   const link = linkOf(k, voter);
   if (link === undefined || answer.kind === 'busy' || e.epoch === 0) return;
+  // It has taken the place of a rival's that was not waited for: the next round may know that sync is off.
+  if (k.now < e.rivalsUntil) return;
   const isPointed = command.kind === 'follow' && ballotOf(command.conninfo) === e.epoch;
   if (isPointed || (command.kind === 'write-witness' && command.ballot === e.epoch)) link.foughtFor = e.epoch;
 }
@@ -76,7 +78,7 @@ function foughtOver(k: Keeper): readonly Link[] {
 
 /** Else the row that switched sync on may have been on no majority, and whoever wrote that ballot was promoted without the hold (`willSync`). */
 function showedSyncToRival({ obs }: Link): boolean {
-  return obs?.registry?.syncWished !== 0;
+  return (obs?.registry?.syncWished ?? 0) > 0;
 }
 
 /** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have lost the votes. */

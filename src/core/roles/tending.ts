@@ -48,7 +48,12 @@ export function tend(k: Keeper, turn: Turn, link: Link): void {
   const resting = leaves ? obs.names : isHeld ? holdNames : '';
   if (resting === holdNames && obs.names !== holdNames) {
     change(k, turn, link, { kind: 'set-names', names: holdNames });
-  } else if (resting === '' && obs.names === holdNames && obs.registry?.syncWished === 0) {
+  } else if (
+    resting === '' &&
+    obs.names === holdNames &&
+    obs.registry?.syncWished === 0 &&
+    isRowEstablished(k)
+  ) {
     change(k, turn, link, { kind: 'set-names', names: null });
   } else if (obs.fenced) {
     // Its own worker checks its history first; until then it follows nobody. It must not wait for an election that failed.
@@ -64,6 +69,11 @@ export function tend(k: Keeper, turn: Turn, link: Link): void {
   } else if (obs.retryOverride && streamsFrom(obs, self)) {
     change(k, turn, link, { kind: 'reset-retry' });
   }
+}
+
+/** Until the row that ends sync is, somebody may be elected by the one before, and take every rival to be under hold (rivals.ts). */
+function isRowEstablished({ role, registry }: Keeper): boolean {
+  return role.kind === 'master' && role.establishedVersion === registry?.version;
 }
 
 /** By an old password; or by the ballot of an election that failed, for whose outcome its worker would wait instead of bringing it back. */

@@ -1,10 +1,8 @@
 /** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21, I29). */
-import { namesOf } from '../configuration.js';
 import { withPause } from '../planned-work-model.js';
 import { seemsDead, workerStartsServer, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
-import { stallDisk } from './streams.js';
 
 /** n1 alone has the row that switches sync on. It is cut off, and up again as a standby. */
 function switchesOnAlone(stage: Stage): void {
@@ -65,33 +63,7 @@ export const otherRows: readonly Scenario[] = [
     without: {
       rule: 'a server that comes out of recovery with such a row and without the hold is fenced',
       replacements: one('core/election/promotion.js', "e.sent.has('without hold')", 'false'),
-      shows: /S1|S2|S4/,
-    },
-  },
-  {
-    name: 'I8 one node is elected by the row that switches sync off, and the next one by the row before',
-    why: 'the second one takes every rival to be under hold',
-    setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: ['n4', 'n5'] },
-    play(stage) {
-      const lagging = ['n4', 'n5'];
-      stage.isolate('n2');
-      stage.cut('n1', lagging);
-      stage.wishNames('');
-      stage.until('n3 is without the hold', () => namesOf(stage.server('n3').configuration) === '', 8000);
-      stage.powerOff('n1');
-      const stalls = lagging.map((name) => stallDisk(stage.server(name)));
-      stage.at('n3', 'promoting', () => {
-        seemsDead(stage, 'n3', lagging);
-        for (const end of stalls) end();
-        stage.heal('n2', lagging);
-      });
-      stage.untilDecision('n3', 'promoted');
-      writesOn(stage, ['n2', 'n3'], 15_000);
-    },
-    without: {
-      rule: 'a promotion holds commits while the row of one of its voters wishes sync',
-      replacements: one('core/election/new-epoch.js', '|| lagsWithSync(k, e)', ''),
-      shows: /S1|S4/,
+      shows: /S1|S2|S3|S4/,
     },
   },
   {

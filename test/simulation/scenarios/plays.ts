@@ -31,6 +31,7 @@ import type { Scenario } from './scenario.js';
 import { settings } from './settings.js';
 import { staleSenders } from './stale-senders.js';
 import { stops } from './stops.js';
+import { switchedOff } from './switched-off.js';
 import { syncSet } from './sync-set.js';
 import { tooLate } from './too-late.js';
 import { unnoticed } from './unnoticed.js';
@@ -78,6 +79,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   ballots,
   'newer-rows': newerRows,
   'other-rows': otherRows,
+  'switched-off': switchedOff,
 };
 
 export function playNamed(text: string): Scenario {

@@ -1,0 +1,129 @@
+/** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
+import { ballotOf } from '../../../src/core/votes/ballot.js';
+import { resetVotes, seemsDead, takesNobody, writesOn } from './circumstances.js';
+import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+import { pausesReplay, stallDisk } from './streams.js';
+
+const lagging = ['n4', 'n5'];
+
+/** Only n3 gets the row that ends sync, and n1 is lost. */
+function switchesOffWithOne(stage: Stage): void {
+  stage.isolate('n2');
+  stage.cut('n1', lagging);
+  stage.wishNames('');
+  stage.run(5000);
+  stage.powerOff('n1');
+}
+
+/** n3 is promoted, and in that moment its voters go over to n2. */
+function votersChangeSides(
+  stage: Stage,
+  stalls = lagging.map((name) => stallDisk(stage.server(name))),
+): void {
+  stage.at('n3', 'promoting', () => {
+    seemsDead(stage, 'n3', lagging);
+    for (const end of stalls) end();
+    stage.heal('n2', lagging);
+  });
+  stage.untilDecision('n3', 'promoted');
+  stage.untilDecided('n2', 'promoted');
+  writesOn(stage, ['n2', 'n3'], 15_000);
+}
+
+export const switchedOff: readonly Scenario[] = [
+  {
+    name: 'I8 one node is elected by the row that switches sync off, and the next one by the row before',
+    why: 'the second one takes every rival to be under hold',
+    setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
+    play(stage) {
+      switchesOffWithOne(stage);
+      // As people may do once sync is off.
+      stage.server('n3').alterSystem({ autoNames: null });
+      stage.server('n3').reload();
+      votersChangeSides(stage);
+    },
+    without: {
+      rule: 'a promotion holds commits while the row of one of its voters wishes sync',
+      replacements: one('core/election/new-epoch.js', '|| lagsWithSync(k, e)', ''),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I8 sync is switched on and off again while two voters replay nothing',
+    why: 'they show off to the first candidate, and on to the second',
+    setting: { nodes: 5, names: '', neverMaster: lagging },
+    play(stage) {
+      const stalls = lagging.map((name) => pausesReplay(stage.server(name)));
+      // n3 never gets the hold: the master is not let in, and its own worker never sees the row in between.
+      takesNobody(stage, 'n3');
+      const replays = pausesReplay(stage.server('n3'));
+      stage.wishNames('ANY 2 (n2, n4, n5)');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(5000);
+      switchesOffWithOne(stage);
+      replays();
+      votersChangeSides(stage, stalls);
+      Reflect.deleteProperty(stage.server('n3'), 'accept');
+    },
+    without: {
+      rule: 'a promotion holds commits while one of its voters shows an older row',
+      replacements: one('core/election/new-epoch.js', 'compareRegistry(row, ours) < 0', 'false'),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I19 the checkpointer is busy on the only standby that has the row which ends sync',
+    why: 'a hold that is set again for the promotion does not come into force',
+    setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
+    play(stage) {
+      switchesOffWithOne(stage);
+      stage.at('n3', 'nodes-frozen', () => {
+        stage.server('n3').checkpointerBusyUntil = stage.now + 15_000;
+      });
+      votersChangeSides(stage);
+    },
+    without: {
+      rule: 'standbys keep the hold until the row that ends sync is established',
+      replacements: one('core/roles/tending.js', 'isRowEstablished(k)', 'true'),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I21 a candidate writes over the ballots of a rival, learns that sync is off, and begins anew',
+    why: 'in its next round all ballots are its own',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: lagging },
+    play(stage) {
+      const late = ['n3', ...lagging];
+      const ballotOn = (name: string) => ballotOf(stage.server(name).configuration.primaryConninfo);
+      takesNobody(stage, 'n1');
+      takesNobody(stage, 'n2', ['n1']);
+      stage.run(16_000);
+      const stalls = late.map((name) => pausesReplay(stage.server(name)));
+      stage.wishNames('');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(6000);
+      stage.powerOff('n1');
+      stage.at('n2', 'nodes-frozen', () => {
+        stage.server('n2').checkpointerBusyUntil = stage.now + 15_000;
+      });
+      stage.at('n2', 'promoting', () => {
+        stage.isolate('n2');
+        resetVotes(stage, 'n2', late);
+      });
+      stage.at('n2', 'election-first', () => stage.cut('n2', 'n3'));
+      stage.untilDecision('n2', 'promoted');
+      const first = ballotOn('n4');
+      stage.until('n3 has written its ballots', () => lagging.every((name) => ballotOn(name) > first));
+      stage.run(150);
+      stage.endSessionOn('n4', 'n3');
+      for (const end of stalls) end();
+      writesOn(stage, ['n2', 'n3'], 15_000);
+    },
+    without: {
+      rule: 'a ballot that took the place of one whose lease may run is not taken for an own one',
+      replacements: one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
+      shows: /S1/,
+    },
+  },
+];
