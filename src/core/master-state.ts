@@ -33,8 +33,6 @@ export interface Master {
   wishText: string | null;
   /** The names this worker last set or saw in their place; null = the user's own setting was left alone so far. */
   appliedNames: string | null;
-  /** After a claim that wrote no names: a hold may be in the files whose reload got lost, and a single walsender may have read it. */
-  namesInDoubt: boolean;
   /** Without a mistake: else no names take effect, and the server would not start again. */
   filesWork: boolean;
   refusedWish: string | null;

@@ -49,6 +49,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     linksMatch: undefined,
     role: { kind: 'starting' },
     leads: false,
+    namesInDoubt: true,
     seenMasterEpoch: -1,
     seenMasterAt: Number.NEGATIVE_INFINITY,
     seenByPeerAt: Number.NEGATIVE_INFINITY,

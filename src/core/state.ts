@@ -194,6 +194,8 @@ export interface Keeper {
   role: Role;
   /** This worker won its place and has not begun an election since: a lease it holds is that of a master, not of a claim. */
   leads: boolean;
+  /** The own server's files may have a hold whose reload got lost, of this worker or the one before. A single walsender may have read it. */
+  namesInDoubt: boolean;
   /** Epoch whose master this worker has itself seen writable. */
   seenMasterEpoch: number;
   seenMasterAt: number;

@@ -5,7 +5,7 @@
 import type { Command, Effect } from './effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from './reasons.js';
 import type { Keeper, Link } from './state.js';
-import { leaseMarginMs, pollDeadlineMs } from './types.js';
+import { holdNames, leaseMarginMs, pollDeadlineMs } from './types.js';
 
 export interface Turn {
   readonly effects: Effect[];
@@ -120,6 +120,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
       ? link.vote.renewedAt + link.vote.ttlMs - 2 * leaseMarginMs(k.settings) - k.now
       : 0;
   link.busy = { id, command, sentAt: k.now };
+  if (command.kind === 'set-names' && link === k.own) k.namesInDoubt = command.names === holdNames;
   turn.effects.push({
     kind: 'command',
     voter: link.voter,

@@ -27,7 +27,6 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     fileWish,
     wishText: fileWish === undefined ? null : (k.registry?.syncWish ?? null),
     appliedNames: null,
-    namesInDoubt: false,
     filesWork: true,
     refusedWish: null,
     unservedSince: null,
@@ -71,7 +70,6 @@ export function won(k: Keeper, turn: Turn, e: Election): void {
   k.brokenElections = 0;
   k.leads = true;
   k.role = newMaster(k, promoted ? e.oldMaster : null, promoted ? e.file : undefined);
-  k.role.namesInDoubt = e.keepEpoch && registry.syncWished > 0;
   if (promoted) {
     k.role.commandRuns = true;
     const newMasterName = k.settings.name;

@@ -172,7 +172,7 @@ function restoreNames(
   wish: Wish,
 ): boolean {
   const expected = namesForRow(registry, wish.method);
-  if (obs.names === expected && !m.namesInDoubt) {
+  if (obs.names === expected && !k.namesInDoubt) {
     // Off: what people set from now on is theirs, as where sync never was on.
     m.appliedNames = isManaged(registry) ? expected : null;
     return false;
@@ -188,7 +188,6 @@ function restoreNames(
     note(k, turn, 'sync-wish', { wish: obs.names });
   }
   m.appliedNames = expected;
-  m.namesInDoubt = false;
   const sent = send(k, turn, ownLink(k), { kind: 'set-names', names: expected });
   if (sent) ownLink(k).obsAt = Number.NEGATIVE_INFINITY;
   return sent;

@@ -103,8 +103,8 @@ export const restarts: readonly Scenario[] = [
       mustServe(stage, 30_000);
     },
     without: {
-      rule: 'a master that has kept its epoch writes its names once more',
-      replacements: one('core/sync/master-sync.js', ' && !m.namesInDoubt', ''),
+      rule: 'a master writes its names, whatever shows, where a hold may have been written last',
+      replacements: one('core/sync/master-sync.js', ' && !k.namesInDoubt', ''),
       shows: /^L1: /,
     },
   },
