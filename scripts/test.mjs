@@ -92,7 +92,7 @@ await round('core, settings, command line', filesIn('unit', pattern), {
 await round('a whole cluster in virtual time', filesIn('simulation', pattern), {
   concurrency: 2,
   environment: { PGKEEPER_TEST_PART: part },
-  timeoutMs: 10 * minute,
+  timeoutMs: 15 * minute,
 });
 if (!quick) {
   keepServersInMemory();

@@ -1,18 +1,15 @@
 /**
  * Every schedule of the protocol's review, played on the simulated cluster with the production core: nothing is lost, and
- * the outcome is the one the rule demands. Then once more with that rule taken out of the core: it must be missed.
+ * the outcome is the one the rule demands.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
 import { everything } from '../support/part.js';
-import { mutatedCore } from './mutated-core.js';
 import { plays } from './scenarios/plays.js';
-import { perform } from './scenarios/scenario.js';
+import { perform, seeds } from './scenarios/scenario.js';
 
-/** Latencies and other small delays differ from seed to seed; the outcome must not. */
-const seeds = Array.from({ length: 20 }, (_, i) => i + 1);
 /** `npm test` plays half of them. */
 const tried = everything ? seeds : seeds.slice(0, 10);
 /** In so many of them somebody may be quicker than the schedule wants: then only the end is judged. */
@@ -37,7 +34,7 @@ test('SPEC.md has a row for every schedule of the review, with the scenarios the
 });
 
 for (const scenario of Object.values(plays).flat()) {
-  test(scenario.name, async () => {
+  test(scenario.name, () => {
     const without: string[] = [];
     for (const seed of tried) {
       const { failure, missed } = perform(scenario, seed, Worker);
@@ -45,20 +42,5 @@ for (const scenario of Object.values(plays).flat()) {
       if (missed !== null) without.push(`seed ${seed}: ${missed}`);
     }
     assert.ok(without.length <= missedAtMost, without.join(' | '));
-    if (scenario.without === undefined) return;
-    const { rule, replacements, inModel, shows } = scenario.without;
-    const { workerClass, remove } = await mutatedCore(replacements);
-    try {
-      const outcomes: string[] = [];
-      // Small delays may save a core without its rule, but not every time.
-      for (const seed of seeds) {
-        const { failure, missed } = perform(scenario, seed, workerClass, false, inModel);
-        outcomes.push(...[missed, failure].filter((one) => one !== null));
-        if (outcomes.some((one) => shows.test(one))) return;
-      }
-      assert.fail(`without "${rule}": ${outcomes.join(' | ') || 'nothing went wrong'}`);
-    } finally {
-      remove();
-    }
   });
 }

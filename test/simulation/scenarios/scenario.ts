@@ -29,6 +29,9 @@ export const one = (file: string, find: string, replace: string): readonly Repla
   { file, find, replace },
 ];
 
+/** Latencies and other small delays differ from seed to seed; the outcome must not. */
+export const seeds = Array.from({ length: 20 }, (_, i) => i + 1);
+
 export interface Performance {
   /** What is not as it must be; null = all is. */
   readonly failure: string | null;
