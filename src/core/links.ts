@@ -271,8 +271,8 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.saidForeign = null;
     noteWorkers(k, link, observation, sentAt);
     link.obs = observation;
-    // Gone from there: whoever fights for that epoch from now on is another one.
-    if (observation.ballot !== link.foughtFor) link.foughtFor = 0;
+    // Gone from there, or maybe while this worker could not look: whoever fights for that epoch from now on is another one.
+    if (observation.ballot !== link.foughtFor || link.missedUntil === k.now) link.foughtFor = 0;
     link.obsAt = sentAt;
     link.obsDoneAt = k.now;
     followTrace(k, link, sentAt);

@@ -4,6 +4,7 @@ import { formatLsn, type Lsn } from './lsn.js';
 import { isHandedTo, isInMaintenance, priorityOf } from './plan.js';
 import { compareRegistry, type Observation, type Promotion, type Registry, type Voter } from './types.js';
 import { made, type Origin, originOf, toldOrigins } from './votes/ballot.js';
+import { isSameVoter } from './votes/same-voter.js';
 
 export interface Candidate extends LogEnd {
   readonly name: string;
@@ -56,14 +57,20 @@ export function isLostPromotion(obs: Observation, ours: Observation): boolean {
   if (unfinished === null || obs.timeline <= ours.timeline) return false;
   if (isTooLate(obs)) return true;
   return (
-    (obs.received < ours.received || hasNewerSyncRow(ours, obs.registry)) &&
+    (obs.received < ours.received || hasNewerQuorums(ours, obs.registry)) &&
     unfinished.epoch <= (obs.registry?.epoch ?? 0)
   );
 }
 
-/** Commits may have been acknowledged by a set that `row` knows nothing of. */
-export function hasNewerSyncRow({ registry }: Observation, row: Registry | null): boolean {
-  return registry !== null && row !== null && registry.syncWished > 0 && compareRegistry(registry, row) > 0;
+/** Commits may have been acknowledged, or a master be elected, by a set that `row` knows nothing of. */
+export function hasNewerQuorums({ registry }: Observation, row: Registry | null): boolean {
+  if (registry === null || row === null || compareRegistry(registry, row) <= 0) return false;
+  return registry.syncWished > 0 || hasOtherVoters(registry, row);
+}
+
+function hasOtherVoters({ voters }: Registry, before: Registry): boolean {
+  if (voters.length !== before.voters.length) return true;
+  return voters.some((voter) => !before.voters.some((known) => isSameVoter(known, voter)));
 }
 
 /** A node that may lead. */

@@ -7,7 +7,7 @@ import { handoverIn } from '../plan.js';
 import type { Keeper, Link } from '../state.js';
 import { due, note, send, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, holdNames, type Observation, type Registry, type Voter } from '../types.js';
-import { releaseVotes } from '../votes/lease.js';
+import { heldVoters, releaseVotes } from '../votes/lease.js';
 import { isPointedAt } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
 
@@ -115,13 +115,20 @@ export function isUnderHold(k: Keeper, e: Election): boolean {
   return e.holdWritten && ownLink(k).obs?.names === holdNames;
 }
 
+/** The row that ended sync may be on no majority: then the names of before are in force, and somebody may have been elected by them. */
+export function meetsSync(k: Keeper): boolean {
+  const rows = heldVoters(k).map(({ name }) => linkOf(k, name)?.obs?.registry);
+  return [k.registry, ...rows].some((row) => (row?.syncWished ?? 0) > 0);
+}
+
 /** A claim that did not succeed at once, or follows a lapse: until it succeeds this server acknowledges nothing. */
 export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   if (own.obs === null || own.obs.inRecovery || isUnderHold(k, e)) return;
   // Names while no row knows of a wish are the user's own and not read yet: the hold would take their place for good. A claim without an end
   // has nothing else to keep it from acknowledging beside somebody.
-  if (e.giveUpAt !== null && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '') return;
+  if (e.giveUpAt !== null && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '' && !meetsSync(k))
+    return;
   if (!due(k, turn, e.holdAskedAt + holdEveryMs)) return;
   if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.holdAskedAt = k.now;
   else wake(k, turn, k.now + 5);

@@ -34,6 +34,7 @@ import {
   formerMasterIsHere,
   holdMeanwhile,
   isFresh,
+  meetsSync,
 } from './election-round.js';
 import { freezeOne } from './freeze-node.js';
 import { won } from './new-master.js';
@@ -63,7 +64,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   if (e.epoch > 0 && meetsLateBallot(k, e)) return chooseAnew(k, turn, e);
   if (e.epoch === 0 && awaitRivals(k, turn, e)) return;
   if (e.epoch === 0 && chooseEpoch(k, e)) return keepMaster(k, turn, e, held.length);
-  if (e.cause === 'claim' && (k.registry?.syncWished ?? 0) > 0) holdMeanwhile(k, turn, e);
+  if (e.cause === 'claim' && meetsSync(k)) holdMeanwhile(k, turn, e);
   if (followsUnfinished(k, turn, e, self)) return;
   const others = held.filter((voter) => voter.kind === 'node' && voter.name !== k.settings.name);
   const pointing = mayPoint(k, turn, e, others);

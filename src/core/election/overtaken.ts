@@ -1,6 +1,6 @@
 /** Promotions that never got their row, as the master of before meets them. */
 import { linkOf, ownLink, seenSince, votersOf } from '../links.js';
-import { hasNewerSyncRow, isLostPromotion, isRowless, isSettled } from '../ranking.js';
+import { hasNewerQuorums, isLostPromotion, isRowless, isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { compareRegistry, type Observation, type Registry } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
@@ -49,7 +49,7 @@ export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
   if (!ours?.registry || theirs.registry === null) return false;
   const row = rowInForce(k, ours.registry);
   // A later timeline makes this log the one that is ahead, though somebody may have made it in psql while the master went on.
-  if (isRowless(ours) && hasNewerSyncRow(theirs, row)) return true;
+  if (isRowless(ours) && hasNewerQuorums(theirs, row)) return true;
   return compareRegistry(theirs.registry, row) > 0 && leadsNowhere(k, theirs);
 }
 

@@ -84,7 +84,10 @@ function showedSyncToRival({ obs }: Link): boolean {
 /** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have lost the votes. */
 function rivals(k: Keeper, e: Election): readonly Voter[] {
   const held = new Set(heldVoters(k).map(({ name }) => name));
-  return votersOf(k).filter(({ kind, name }) => {
+  // The row that took its vote away may be on no majority.
+  const before = foughtOver(k).flatMap(({ obs }) => obs?.registry?.voters ?? []);
+  const all = new Map([...before, ...votersOf(k)].map((voter) => [voter.name, voter]));
+  return [...all.values()].filter(({ kind, name }) => {
     if (kind !== 'node' || name === k.settings.name || isGivenUpBy(k, name)) return false;
     const link = linkOf(k, name);
     if (!held.has(name) || link === undefined || !isFresh(e, link) || link.obs === null) return true;

@@ -12,7 +12,7 @@ import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import type { Observation, Voter } from '../types.js';
 import { heldVoters } from '../votes/lease.js';
 import { followsNobody, isStopped, mustStopFirst, stoppedConninfo } from '../watch/following.js';
-import { abandon, isUnderHold } from './election-round.js';
+import { abandon, isUnderHold, meetsSync } from './election-round.js';
 import { isUnfinishedAhead } from './overtaken.js';
 
 /** Replay that blocks the switch of the stream is helped along after that. */
@@ -85,7 +85,7 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
  * Once the hold shows, a new walsender counts for nothing.
  */
 function wouldAcknowledge(k: Keeper, e: Election): boolean {
-  if (e.cause !== 'claim' || k.registry?.syncWished === 0) return false;
+  if (e.cause !== 'claim' || !meetsSync(k)) return false;
   if (isUnderHold(k, e) || ownLink(k).obs?.names === '') return false;
   return e.epoch > e.baseEpoch + 1 || heldVoters(k).some(({ name }) => mayConfirmFalsely(k, name));
 }

@@ -1,6 +1,6 @@
 /** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21, I29). */
 import { withPause } from '../planned-work-model.js';
-import { seemsDead, workerStartsServer, writesOn } from './circumstances.js';
+import { changeNodes, seemsDead, workerStartsServer, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -19,6 +19,16 @@ function switchesOnAlone(stage: Stage): void {
   workerStartsServer(stage, 'n1');
 }
 
+/** n2 loses the vote of n3 unnoticed as it is promoted, and n1 can have it. */
+function electsTwo(stage: Stage): void {
+  stage.at('n2', 'promoting', () => {
+    seemsDead(stage, 'n2', ['n3']);
+    stage.heal('n1', 'n3');
+  });
+  stage.untilDecision('n2', 'promoted');
+  writesOn(stage, ['n1', 'n2'], 15_000);
+}
+
 export const otherRows: readonly Scenario[] = [
   {
     name: 'I21 one node is elected by a row with sync off, and the next one by the row that switches it on',
@@ -26,12 +36,7 @@ export const otherRows: readonly Scenario[] = [
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       switchesOnAlone(stage);
-      stage.at('n2', 'promoting', () => {
-        seemsDead(stage, 'n2', ['n3']);
-        stage.heal('n1', 'n3');
-      });
-      stage.untilDecision('n2', 'promoted');
-      writesOn(stage, ['n1', 'n2'], 15_000);
+      electsTwo(stage);
     },
     without: {
       rule: 'the lease of a rival is waited for unless it has met a row that wishes sync',
@@ -86,6 +91,28 @@ export const otherRows: readonly Scenario[] = [
       rule: 'a pause in the newest row that was seen forbids a promotion, too',
       replacements: one('core/election/freeze.js', '[registry, k.registry ?? registry]', '[registry]'),
       shows: /S1|S3/,
+    },
+  },
+  {
+    name: 'I21 a node whose address is changed is elected, and the next one by the row in which it has no vote',
+    why: 'that row was on no majority',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      stage.at('n1', 'voter-removed', () => stage.isolate('n1'));
+      changeNodes(stage, (nodes) =>
+        nodes.map((node) =>
+          node.name === 'n2' ? { ...node, conninfo: `${node.conninfo} hostaddr=10.0.0.2` } : node,
+        ),
+      );
+      stage.until('n1 has the row', () => stage.row('n1').voters.length === 2);
+      stage.powerOff('n1');
+      workerStartsServer(stage, 'n1');
+      electsTwo(stage);
+    },
+    without: {
+      rule: 'who votes by the row beside a ballot may be a rival',
+      replacements: one('core/election/rivals.js', '...before, ', ''),
+      shows: /S1/,
     },
   },
 ];

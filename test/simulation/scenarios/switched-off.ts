@@ -1,6 +1,6 @@
 /** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
 import { ballotOf } from '../../../src/core/votes/ballot.js';
-import { resetVotes, seemsDead, takesNobody, writesOn } from './circumstances.js';
+import { resetVotes, seemsDead, takesNobody, workerStartsServer, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, stallDisk } from './streams.js';
@@ -124,6 +124,88 @@ export const switchedOff: readonly Scenario[] = [
       rule: 'a ballot that took the place of one whose lease may run is not taken for an own one',
       replacements: one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
       shows: /S1/,
+    },
+  },
+  {
+    name: 'I21 a ballot is taken away and written again by a rival while its first writer is cut off',
+    why: 'it looks like the own one',
+    setting: {
+      nodes: 5,
+      names: 'ANY 1 (n3, n4, n5)',
+      neverMaster: ['n4', 'n5'],
+    },
+    play(stage) {
+      const three = ['n3', 'n4', 'n5'];
+      // Only n4 gets the ballot of n3.
+      const n5 = stage.server('n5');
+      stage.cluster.network.setSlow(n5.machine, stage.server('n3').machine, 30);
+      stage.cut('n2', three);
+      seemsDead(stage, 'n1', three);
+      stage.until('n4 has a ballot', () => ballotOf(stage.server('n4').configuration.primaryConninfo) > 1);
+      stage.endSessionOn('n5', 'n3');
+      stage.cut('n3', 'n5');
+      stage.run(100);
+      stage.isolate('n3');
+      stage.endSessionOn('n4', 'n3');
+      stage.heal(['n1', 'n2'], ['n4', 'n5']);
+      stage.run(30_000);
+      stage.wishNames('');
+      stage.run(10_000);
+      stage.isolate('n1');
+      stage.powerOff('n1');
+      workerStartsServer(stage, 'n1');
+      stage.at('n2', 'promoting', () => {
+        stage.host('n1').killWorker();
+        seemsDead(stage, 'n2', ['n4']);
+        stage.heal('n3', ['n1', 'n4']);
+      });
+      stage.untilDecision('n2', 'promoted');
+      writesOn(stage, ['n2', 'n3'], 15_000);
+    },
+    without: {
+      rule: 'after a gap in the looks no ballot is known to be the own one',
+      replacements: one('core/links.js', 'link.missedUntil === k.now', 'false'),
+      shows: /S1/,
+    },
+  },
+  {
+    name: 'I8 a master that alone has the row which ends sync claims after an election',
+    why: 'its names of before would let commits go, in an epoch below that of the election',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      const server = stage.server('n1');
+      stage.at('n1', 'sync-change', () => stage.isolate('n1'));
+      server.alterSystem({ userNames: '' });
+      server.reload();
+      stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+      stage.powerOff('n1');
+      stage.at('n2', 'promoting', () => stage.isolate('n2'));
+      stage.untilDecision('n2', 'promoted');
+      stage.run(20_000);
+      stage.heal('n1', 'n3');
+      stage.host('n1').powerOn();
+      server.start();
+      stage.run(11_000);
+      const commit = stage.write('n1');
+      stage.at('n1', 'nodes-frozen', () => stage.stallStream('n3'));
+      stage.host('n1').startWorker();
+      stage.untilDecision('n1', 'nodes-frozen');
+      stage.run(5);
+      stage.powerOff('n1');
+      stage.resetStream('n3');
+      stage.heal('n2', 'n3');
+      stage.until(
+        'n3 is given up for a rejoin',
+        () => !stage.has('n3', commit) || stage.decisions('rejoin-started', 'n3').length > 0,
+        200_000,
+      );
+      stage.expect('n2 has what was acknowledged', !commit.acknowledged || stage.has('n2', commit));
+      stage.untilMaster('n2');
+    },
+    without: {
+      rule: 'a claim holds commits where the row of one of its voters wishes sync',
+      replacements: one('core/election/election-round.js', '[k.registry, ...rows]', '[k.registry]'),
+      shows: /what was acknowledged|S3/,
     },
   },
 ];

@@ -237,7 +237,11 @@ export const unseen: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that is gone from a voter is nobody’s own any more',
-      replacements: one('core/links.js', 'observation.ballot !== link.foughtFor', 'false'),
+      replacements: [
+        ...one('core/links.js', 'observation.ballot !== link.foughtFor', 'false'),
+        // Its voters are down for a while, which would hide the mistake.
+        ...one('core/links.js', 'link.missedUntil === k.now', 'false'),
+      ],
       shows: /^S[13]: /,
     },
   },
