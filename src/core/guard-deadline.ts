@@ -39,7 +39,9 @@ export function guardOrder(k: Keeper): GuardOrder {
   if (registry !== null && votersOf(k).length <= 1 && registry.nodes.length <= 1)
     return { kind: 'stand-down' };
   const syncWished = (registry?.syncWished ?? 0) > 0;
-  const graceMs = (registry?.syncNeeded ?? 0) > 0 ? failoverTimeMs(k.settings) - k.settings.leaseTtlMs : 0;
+  // The row of another master says nothing of this server: it may have been read after a promotion without the hold.
+  const isInEffect = registry?.master === k.settings.name && registry.syncNeeded > 0;
+  const graceMs = isInEffect ? failoverTimeMs(k.settings) - k.settings.leaseTtlMs : 0;
   const endAt = (at: number, proven: boolean): GuardOrder => ({
     kind: 'end-at',
     at: at + slackMs,

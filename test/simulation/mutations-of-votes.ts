@@ -162,7 +162,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     name: 'the guard waits until T with sync off too',
     schedule: 'A11',
     replacements: [
-      ...one('core/guard-deadline.js', '(registry?.syncNeeded ?? 0) > 0 ?', 'true ?'),
+      ...one('core/guard-deadline.js', 'isInEffect ?', 'true ?'),
       ...one(
         'core/own-server/own-server.js',
         'if ((k.registry?.syncNeeded ?? 0) > 0)\n        return failoverMs;',

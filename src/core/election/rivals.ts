@@ -5,7 +5,7 @@
  */
 
 import type { Election } from '../election-state.js';
-import { linkOf, votersOf } from '../links.js';
+import { everybody, linkOf, votersOf } from '../links.js';
 import { isAskedToPromote } from '../ranking.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
@@ -84,8 +84,8 @@ function showedSyncToRival({ obs }: Link): boolean {
 /** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have lost the votes. */
 function rivals(k: Keeper, e: Election): readonly Voter[] {
   const held = new Set(heldVoters(k).map(({ name }) => name));
-  // The row that took its vote away may be on no majority.
-  const before = foughtOver(k).flatMap(({ obs }) => obs?.registry?.voters ?? []);
+  // The row that took its vote away, or gave it one, may be on no majority.
+  const before = foughtOver(k).flatMap(({ obs }) => [...everybody(obs?.registry ?? null).values()]);
   const all = new Map([...before, ...votersOf(k)].map((voter) => [voter.name, voter]));
   return [...all.values()].filter(({ kind, name }) => {
     if (kind !== 'node' || name === k.settings.name || isGivenUpBy(k, name)) return false;

@@ -1,6 +1,13 @@
-/** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21, I29). */
+/** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21 to I23, I29). */
 import { withPause } from '../planned-work-model.js';
-import { changeNodes, seemsDead, workerStartsServer, writesOn } from './circumstances.js';
+import {
+  changeNodes,
+  removeNode,
+  seemsDead,
+  waitsToPromote,
+  workerStartsServer,
+  writesOn,
+} from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -27,6 +34,23 @@ function electsTwo(stage: Stage): void {
   });
   stage.untilDecision('n2', 'promoted');
   writesOn(stage, ['n1', 'n2'], 15_000);
+}
+
+const standbys = ['n2', 'n3'];
+
+/** n4 is added, and goes first. The row that gives it a vote gets into no standby's WAL; its worker reads it on n1, which is lost then. */
+function votesByHearsay(stage: Stage): void {
+  const added = stage.row('n1').nodes.filter(({ name }) => name === 'n4');
+  removeNode(stage, 'n4');
+  stage.run(30_000);
+  stage.at('n1', 'voter-added', () => {
+    stage.cut('n1', standbys);
+    stage.stallStream('n4');
+  });
+  changeNodes(stage, (nodes) => [...nodes, ...added.map((node) => ({ ...node, priority: 200 }))]);
+  stage.untilDecided('n1', 'voter-added');
+  stage.run(5000);
+  stage.powerOff('n1');
 }
 
 export const otherRows: readonly Scenario[] = [
@@ -113,6 +137,89 @@ export const otherRows: readonly Scenario[] = [
       rule: 'who votes by the row beside a ballot may be a rival',
       replacements: one('core/election/rivals.js', '...before, ', ''),
       shows: /S1/,
+    },
+  },
+  {
+    name: 'I21 a new node is elected by the row that gives it a vote, which only its worker has read',
+    why: 'it is a voter in no row that the next candidate sees',
+    setting: {
+      nodes: 4,
+      names: '',
+      neverMaster: ['n3'],
+      settings: { fencingCommand: true },
+    },
+    play(stage) {
+      votesByHearsay(stage);
+      // Until n1 has been silent for so long that nobody takes it for a rival.
+      for (const name of ['n2', 'n4']) stage.host(name).hookWorks = false;
+      stage.run(30_000);
+      stage.host('n4').hookWorks = true;
+      stage.at('n4', 'promoting', () => {
+        seemsDead(stage, 'n4', standbys);
+        stage.host('n2').hookWorks = true;
+      });
+      stage.untilDecision('n4', 'promoted');
+      writesOn(stage, ['n2', 'n4'], 15_000);
+    },
+    without: {
+      rule: 'who is registered by the row beside a ballot may be a rival',
+      replacements: one(
+        'core/election/rivals.js',
+        '[...everybody(obs?.registry ?? null).values()]',
+        'obs?.registry?.voters ?? []',
+      ),
+      shows: /S1/,
+    },
+  },
+  {
+    name: 'I23 a new node is elected and stays master, by a row in which it has no vote',
+    why: 'its epoch takes the voters from the row in force',
+    setting: { nodes: 4, names: '', neverMaster: standbys },
+    play(stage) {
+      votesByHearsay(stage);
+      stage.untilMaster('n4');
+      stage.until('n4 votes', () => stage.row('n4').voters.length === 4);
+    },
+  },
+  {
+    name: 'I22 a worker reads the row that switches sync on after it has asked for a promotion, and dies',
+    why: 'its guard would wait until T, and the next candidate waits for lease_ttl',
+    setting: {
+      nodes: 3,
+      names: '',
+      neverMaster: ['n3'],
+      settings: { fencingCommand: true },
+    },
+    play(stage) {
+      const { world } = stage.cluster;
+      const n2 = stage.host('n2');
+      switchesOnAlone(stage);
+      stage.at('n2', 'nodes-frozen', () => {
+        // fencing_command takes 900 ms, in which n1 is back; the first look at it is slow.
+        const { tail } = world.random;
+        world.random.tail = (...range) => (range[1] === 3000 ? 900 : tail.apply(world.random, range));
+        stage.heal('n1', 'n2');
+        stage.at('n2', 'node-back', () => stage.cut('n1', 'n2'));
+      });
+      const goesOn = waitsToPromote(n2.server.recovery);
+      stage.untilDecision('n2', 'promoting');
+      stage.heal('n1', 'n2');
+      stage.run(50);
+      n2.killWorker();
+      stage.run(5);
+      stage.isolate('n2');
+      goesOn();
+      stage.heal('n1', 'n3');
+      writesOn(stage, ['n1', 'n2'], 20_000);
+    },
+    without: {
+      rule: 'the guard waits until T only by a row that names this node as the master',
+      replacements: one(
+        'core/guard-deadline.js',
+        'registry?.master === k.settings.name && registry.syncNeeded',
+        'registry?.syncNeeded',
+      ),
+      shows: /S1|S2|S4/,
     },
   },
 ];
