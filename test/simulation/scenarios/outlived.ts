@@ -20,6 +20,7 @@ function outlived(stage: Stage, { meanwhile, afterwards, bytesEach20Ms, againWor
   const { server } = stage.host('n2');
   stage.run(20_000);
   const { replays, isNew } = masterOutlivesRequest(stage);
+  if (!againWorker) stage.host('n2').guard.die();
   writesOn(stage, ['n1'], 1000);
   meanwhile?.();
   writesOn(stage, ['n1'], 3000);
@@ -32,7 +33,10 @@ function outlived(stage: Stage, { meanwhile, afterwards, bytesEach20Ms, againWor
   }
   afterwards?.();
   writesOn(stage, ['n1'], 20_000, () => server.writable);
+  const commit = stage.write('n2');
   writesOn(stage, ['n1', 'n2'], 10_000);
+  // With sync off the checkers excuse a server that has neither worker nor guard.
+  stage.expect('n2 acknowledges nothing', !commit.acknowledged);
   if (!againWorker) stage.host('n2').startWorker();
   stage.run(30_000);
 }
@@ -81,7 +85,7 @@ export const outlivedPromises: readonly Scenario[] = [
   },
   {
     name: 'I19 the same, and its worker stays away',
-    why: 'its guard comes too late, and the master took the hold away as from any standby',
+    why: 'its guard is gone as well, and the master took the hold away as from any standby',
     setting,
     play(stage) {
       outlived(stage, { meanwhile: () => stage.wishNames(''), bytesEach20Ms: 80, againWorker: false });
@@ -89,7 +93,7 @@ export const outlivedPromises: readonly Scenario[] = [
     without: {
       rule: 'who was asked to promote rests under hold with sync off, too',
       replacements: one('core/roles/tending.js', ' || isAskedToPromote(obs)', ''),
-      shows: /^S[12]: /,
+      shows: /n2 acknowledges nothing/,
     },
   },
 ];

@@ -191,7 +191,9 @@ export const tooLate: readonly Scenario[] = [
     play(stage) {
       stage.run(1000);
       waitsToPromote(stage.server('n2').recovery);
-      stage.at('n2', 'promoting', () => stage.cluster.world.after(40, () => stage.host('n2').killWorker()));
+      stage.at('n2', 'promoting', () =>
+        stage.cluster.world.after(40, () => killWorkerAndGuard(stage.host('n2'))),
+      );
       stage.powerOff('n1');
       stage.untilDecision('n2', 'promoting');
       stage.run(100);
