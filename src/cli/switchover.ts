@@ -49,9 +49,9 @@ export async function runSwitchover(
       throw sqlFailure(error);
     }
   });
+  const stopTelling = tellIfInterrupted(id);
   say(`request ${id}: switchover to ${target ?? 'the best node'}`);
   const others = nodes.map(({ conninfo }) => conninfo);
-  const stopTelling = tellIfInterrupted(id);
   const request = await untilFinished([conninfoOf(options), ...others], id, timeout.ms);
   stopTelling();
   return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until);
