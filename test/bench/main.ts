@@ -10,6 +10,7 @@ import { costOf } from '../../src/testbed/process-cost.js';
 import { until } from '../../src/testbed/until.js';
 import { auditWrites, createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { program } from '../support/command-line.js';
+import { killGuards } from '../support/guards.js';
 
 const usage = `npm run bench [-- options]
   --runs N          failovers of each kind (default 20)
@@ -178,8 +179,9 @@ async function heartbeatCost(figures: Figure[]): Promise<void> {
     };
     await delay(2000);
     const withWorkers = await rate();
-    // Stopped on purpose, or the guard would end the server.
-    for (const { worker } of cluster.nodes) await worker.stop();
+    // The guards too: that of the master would end its server.
+    await Promise.all(cluster.nodes.map(({ worker }) => worker.stop()));
+    cluster.nodes.forEach(killGuards);
     const without = await rate();
     figures.push({
       name: 'commits a second of one client, workers running',

@@ -18,11 +18,22 @@ export function guardsOf(node: TestNode): readonly number[] {
   });
 }
 
+/** After its worker has ended. That of a standby may go by itself in the same moment. */
+export function killGuards(node: TestNode): void {
+  for (const pid of guardsOf(node)) {
+    try {
+      process.kill(pid, 'SIGKILL');
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    }
+  }
+}
+
 /** Server, worker and guard end at once, as if the host had lost its power. */
 export async function losePower(node: TestNode): Promise<void> {
   // The worker first: it would start another guard.
   node.worker.killNow();
-  for (const pid of guardsOf(node)) process.kill(pid, 'SIGKILL');
+  killGuards(node);
   node.server.kill();
   await node.worker.kill();
 }
