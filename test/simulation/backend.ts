@@ -5,19 +5,22 @@
 import type { Awaited, Command, SyncRow } from '../../src/core/effects.js';
 import type { Answer } from '../../src/core/events.js';
 import { openRequest } from '../../src/core/plan.js';
-import { compareRegistry, holdNames, type Registry, recentlyUsedMs } from '../../src/core/types.js';
+import { compareRegistry, holdNames, type Registry } from '../../src/core/types.js';
+import { lockTimeoutMs } from '../../src/postgres/voter-sessions.js';
 import { commit, notifies, StatementFailure } from './committing.js';
 import { namesOf } from './configuration.js';
-import { lookAt, toLsn } from './look.js';
+import type { Host } from './host.js';
+import { lookAt, meetsLock, toLsn } from './look.js';
 import { withOpenRequest, withPause, withRequest } from './planned-work-model.js';
 import { promote } from './promotion-model.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
 import { shapedRow } from './shapes.js';
+import { giveBack, tryVote } from './vote-model.js';
 
 export interface BackendContext {
-  readonly ownName: string;
-  readonly leaseTtlMs: number;
+  /** Whose worker asks. */
+  readonly host: Host;
   readonly deadlineMs: number;
 }
 
@@ -26,9 +29,9 @@ type Steps = Generator<number | null, Answer>;
 const done: Answer = { kind: 'done' };
 
 /** Commands that are one statement; null = it takes more. */
-export function answerAtOnce(session: Session, command: Command): Answer | null {
+export function answerAtOnce(session: Session, command: Command, host: Host): Answer | null {
   if (command.kind === 'renew') return { kind: 'renewed' };
-  if (command.kind === 'observe' && command.wait === undefined)
+  if (command.kind === 'observe' && command.wait === undefined && !meetsLock(session, host))
     return { kind: 'observed', observation: lookAt(session) };
   return null;
 }
@@ -37,14 +40,19 @@ export function* runCommand(session: Session, command: Command, context: Backend
   const { server } = session;
   switch (command.kind) {
     case 'observe':
+      if (meetsLock(session, context.host)) {
+        yield lockTimeoutMs(context.host.settings.leaseTtlMs);
+        throw new StatementFailure('speaks', 'canceling statement due to lock timeout');
+      }
       if (command.wait !== undefined) yield* waitFor(session, command.wait);
       return { kind: 'observed', observation: lookAt(session) };
     case 'renew':
       return { kind: 'renewed' };
     case 'try-vote':
-      return yield* tryVote(session, context, command.knownMs);
+      return yield* tryVote(session, context.host, command.knownMs);
     case 'release':
-      return yield* giveBack(session, { kind: 'released' });
+      yield* giveBack(session);
+      return { kind: 'released' };
     case 'follow':
       requireRecovery(server, true);
       yield null;
@@ -89,7 +97,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       return yield* write(
         session,
         context,
-        (row) => withEpoch(server, row, command, context.ownName),
+        (row) => withEpoch(server, row, command, context.host.name),
         command.basis,
       );
     case 'write-witness':
@@ -160,48 +168,6 @@ function isReached(server: Server, wait: Awaited): boolean {
   }
 }
 
-function* tryVote(session: Session, context: BackendContext, knownMs: number): Steps {
-  const { server } = session;
-  session.idleTimeoutMs = context.leaseTtlMs / server.clock.rate;
-  yield null;
-  const holder = server.locks.get(session.database);
-  if (holder === undefined) {
-    server.locks.set(session.database, session);
-    session.locked = true;
-  }
-  const got = holder === undefined || holder === session;
-  yield null;
-  const granted = got && server.locks.size === 1 && isInForce(session);
-  const birthAgeMs = server.clock.ageMs(server.bornAt);
-  if (!granted) {
-    yield null;
-    yield* giveBack(session, done);
-  }
-  const workers: string[] = [];
-  const recentMs = recentlyUsedMs(context.leaseTtlMs);
-  for (const { kind, running, idleSince, bornAt, owner } of server.sessions) {
-    const idleMs = running ? 0 : server.clock.ageMs(idleSince);
-    const isKnown = kind === 'worker' && server.clock.ageMs(bornAt) >= knownMs;
-    if (isKnown && idleMs >= 0 && idleMs <= recentMs) workers.push(owner);
-  }
-  return { kind: 'vote', granted, birthAgeMs, workers };
-}
-
-/** What others wrote there is judged, and written over. */
-function isInForce({ server, configuration }: Session): boolean {
-  if (server.kind !== 'node' || server.votesEarly || server.filesAreBroken) return true;
-  if (server.configuration.primaryConninfo === configuration.primaryConninfo) return true;
-  server.reload();
-  return false;
-}
-
-function* giveBack(session: Session, answer: Answer): Steps {
-  session.server.unlock(session);
-  session.idleTimeoutMs = 0;
-  yield null;
-  return answer;
-}
-
 function* setNames(session: Session, names: string | null, deadlineMs: number): Steps {
   const { server } = session;
   const { world } = server.around;
@@ -244,7 +210,7 @@ function* write(
     if (next !== before) server.writeRow(next, takenOver);
     return next;
   };
-  const row = yield* commit(session, context.leaseTtlMs, writeNow, isNotifying);
+  const row = yield* commit(session, context.host.settings.leaseTtlMs, writeNow, isNotifying);
   yield null;
   return { kind: 'written', lsn: toLsn(server.end), registry: row };
 }
@@ -328,7 +294,7 @@ function* keep(
   const { server, token } = session;
   yield null;
   const { registry } = command;
-  const isNewer = yield* commit(session, context.leaseTtlMs, () => {
+  const isNewer = yield* commit(session, context.host.settings.leaseTtlMs, () => {
     const before = server.kept.get(token) ?? { registry: null, ballot: 0 };
     const isNew =
       registry !== null &&

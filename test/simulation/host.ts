@@ -21,7 +21,14 @@ import type { World } from './world.js';
 export type WorkerClass = typeof Worker;
 
 /** A rule that the adapters carry, missing. */
-export type Mistake = 'statements-apart' | 'signal-last' | 'rejoin-blind' | 'handover-unmarked';
+export type Mistake =
+  | 'statements-apart'
+  | 'signal-last'
+  | 'rejoin-blind'
+  | 'handover-unmarked'
+  | 'holders-uncounted'
+  | 'error-keeps-session'
+  | 'looks-read-node-info';
 
 export interface HostWatcher {
   decided(host: Host, record: ReasonRecord, state: string): void;
@@ -64,6 +71,8 @@ export class Host implements Machine {
   readonly mistakes = new Set<Mistake>();
   /** Does fencing_command succeed? */
   hookWorks = true;
+  /** On that server its tries for the vote fail after the lock is taken. */
+  triesFailOn: string | null = null;
   listensTo: string | null = null;
   readonly clock: HostClock;
   readonly guard: GuardModel;

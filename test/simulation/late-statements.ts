@@ -27,8 +27,7 @@ export function sendApart(
       if (server.life !== 'up') return;
       const session = new Session(server, connection, 'probe', database);
       session.token = token;
-      const context = { ownName: host.name, leaseTtlMs: host.settings.leaseTtlMs, deadlineMs };
-      const answer = atOnce(runCommand(session, command, context));
+      const answer = atOnce(runCommand(session, command, { host, deadlineMs }));
       if (answer !== null) connection.send(1, () => host.run(() => answered(answer)));
     }),
   );

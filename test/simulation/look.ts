@@ -4,6 +4,7 @@ import type { Lsn } from '../../src/core/lsn.js';
 import type { Observation, Registry, WorkerTrace } from '../../src/core/types.js';
 import { ballotOf } from '../../src/core/votes/ballot.js';
 import { namesOf } from './configuration.js';
+import type { Host } from './host.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
 
@@ -17,6 +18,11 @@ export function toLsn(position: number): Lsn {
     lsns.set(position, lsn);
   }
   return lsn;
+}
+
+/** A look reads cluster_state alone, which no migration locks. */
+export function meetsLock({ server }: Session, { mistakes }: Host): boolean {
+  return server.recovery.nodeInfoIsLocked && server.inRecovery && mistakes.has('looks-read-node-info');
 }
 
 export function lookAt(session: Session): Observation {

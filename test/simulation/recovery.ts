@@ -26,6 +26,8 @@ export class Recovery {
   readsArchive = false;
   /** A fault: it confirms what it gets of a later timeline, and can replay none of it (P40). */
   missesBranch = false;
+  /** Its master has locked node_info exclusively. That lasts until the end of that transaction is replayed, or of recovery (P20). */
+  nodeInfoIsLocked = false;
   promoteRequested = false;
   /** The first file of the timeline that it is about to make is there: its number is so much higher. */
   nextFile = 0;

@@ -15,11 +15,22 @@ const tried = everything ? seeds : seeds.slice(0, 10);
 /** In so many of them somebody may be quicker than the schedule wants: then only the end is judged. */
 const missedAtMost = 3;
 
+const schedules = ['A', 'B'].flatMap((part) => Array.from({ length: 13 }, (_, i) => `${part}${i + 1}`));
+
+test('every schedule of the review is played with its rule and without', () => {
+  const withBoth = Object.values(plays)
+    .flat()
+    .filter(({ without }) => without !== undefined);
+  const unplayed = schedules.filter(
+    (schedule) => !withBoth.some(({ name }) => name.startsWith(`${schedule} `)),
+  );
+  assert.deepEqual(unplayed, []);
+});
+
 test('SPEC.md has a row for every schedule of the review, with the scenarios there are', () => {
   const spec = readFileSync(new URL('../../../src/core/SPEC.md', import.meta.url), 'utf8');
   const table = spec.split('<!-- schedules -->')[1]?.split('<!-- /schedules -->')[0] ?? '';
   const rows = [...table.matchAll(/^\| ([AB]\d+) [^|]*\|[^|]*\|([^|]*)\|/gm)];
-  const schedules = ['A', 'B'].flatMap((part) => Array.from({ length: 13 }, (_, i) => `${part}${i + 1}`));
   assert.deepEqual(
     rows.map(([, schedule]) => schedule),
     schedules,

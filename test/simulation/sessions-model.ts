@@ -107,11 +107,10 @@ class Kept {
     if (session === null || pending === null || !session.alive) return;
     session.running = true;
     if (pending.command.kind === 'observe') session.fenced = server.kind === 'node' && this.#model.fenced;
-    let answer = pending.steps === null ? answerAtOnce(session, pending.command) : null;
+    let answer = pending.steps === null ? answerAtOnce(session, pending.command, this.#host) : null;
     if (answer === null) {
       pending.steps ??= runCommand(session, pending.command, {
-        ownName: this.#host.name,
-        leaseTtlMs: this.#host.settings.leaseTtlMs,
+        host: this.#host,
         deadlineMs: pending.deadlineMs / server.clock.rate,
       });
       const result = this.#next(session, pending.steps);

@@ -12,6 +12,7 @@ import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
 import { lateCommits } from './late-commits.js';
 import { liveness } from './liveness.js';
+import { locks } from './locks.js';
 import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
 import { newcomers } from './newcomers.js';
@@ -47,6 +48,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   liveness,
   'missing-wal': missingWal,
   votes,
+  locks,
   witnesses,
   'one-master': oneMaster,
   'one-history': oneHistory,
