@@ -11,7 +11,12 @@ import { type Judged, judge } from '../settings/check.js';
 import { definitionOf } from '../settings/settings.js';
 import { mergeEntries, type SettingEntry } from '../settings/sources.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
-import { isMissingObject, missingObjects, refuseOtherDatabase } from './registry-place.js';
+import {
+  isMissingObject,
+  missingObjects,
+  refuseLockedRegistry,
+  refuseOtherDatabase,
+} from './registry-place.js';
 import {
   type Answered,
   lookAt,
@@ -79,6 +84,7 @@ export async function lookAtAsked(session: Session): Promise<Answered> {
   } catch (error) {
     if (isMissingObject(error)) throw await missingObjects(session);
     const { kind, message } = classifyFailure(error);
+    if (kind === 'timeout') await refuseLockedRegistry(session.conninfo);
     const hints = kind === 'privilege' ? [grantsHint] : [];
     throw new CommandFailure(kind === 'timeout' ? exitCodes.timeout : exitCodes.failed, message, hints);
   }

@@ -1,4 +1,7 @@
-/** A command was pointed at a database without a registry: where the registry is, or how to get one. */
+/** A command finds no registry that it can read: where the registry is, how to get one, or who has locked it. */
+import type pg from 'pg';
+import { discardClient, openClient, queryWithDeadline } from '../postgres/connect.js';
+import { keepsReadersOut } from '../postgres/look.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 import type { Session } from './session.js';
 
@@ -34,4 +37,49 @@ export async function missingObjects(session: Session): Promise<CommandFailure> 
       `To install them, on the master: CREATE EXTENSION pg_keeper CASCADE; or: pgkeeper migrate -d ...`,
     ],
   );
+}
+
+/** After a look that took too long: a server that is merely slow or frozen costs so much more. */
+const lockerBoundMs = 1000;
+
+interface Locker {
+  readonly pid: number;
+  readonly granted: boolean;
+  readonly standby: boolean;
+}
+
+/** Throws where a lock on cluster_state keeps readers out. On a connection of its own: the one that waited is lost. */
+export async function refuseLockedRegistry(conninfo: string): Promise<void> {
+  const locker = await lockerOn(conninfo);
+  if (locker === undefined) return;
+  const { pid, granted, standby } = locker;
+  if (standby)
+    throw new CommandFailure(
+      exitCodes.timeout,
+      'pgkeeper.cluster_state is locked by a transaction of the master',
+      [
+        'Run this command on the master: it names the process. No node can take over until that transaction ends.',
+        'If the master is gone, see "The registry is locked" in docs/tasks.md.',
+      ],
+    );
+  throw new CommandFailure(
+    exitCodes.timeout,
+    `process ${pid} ${granted ? 'holds' : 'waits for'} an exclusive lock on pgkeeper.cluster_state, and nobody can read it`,
+    [
+      `The master goes on meanwhile. Let that process finish, or end it: SELECT pg_terminate_backend(${pid});`,
+    ],
+  );
+}
+
+async function lockerOn(conninfo: string): Promise<Locker | undefined> {
+  const sql = `select l.pid, l.granted, pg_is_in_recovery() as standby from pg_locks l where ${keepsReadersOut} order by l.granted desc`;
+  let client: pg.Client | null = null;
+  try {
+    client = await openClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs: lockerBoundMs });
+    return (await queryWithDeadline(client, sql, [], lockerBoundMs)).rows[0] as Locker | undefined;
+  } catch {
+    return undefined;
+  } finally {
+    if (client !== null) discardClient(client);
+  }
 }

@@ -94,7 +94,7 @@ export const reasons = {
   'master-left':
     'the worker stops beside a master: if none runs here again within {leftMs} ms, the guard ends this server and another node takes over',
   removed:
-    'this node is in no registry that the worker can read: it was removed, or a right was lost (pgkeeper check tells); it is no longer managed',
+    'this node is in no registry that the worker can read: it was removed, a right was lost, or the registry is locked (pgkeeper check tells); it is not managed meanwhile',
   'switchover-started': 'switchover to {target} begins (request {request}): checkpoint first',
   'switchover-refused': 'switchover refused (request {request}): {why}',
   'switchover-failed': 'switchover to {target} failed (request {request}): {why}',

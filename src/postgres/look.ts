@@ -5,7 +5,7 @@ import type { Answer } from '../core/events.js';
 import type { Observation } from '../core/types.js';
 import { queryWithDeadline } from './connect.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
-import { CommandError, noRight, type SessionContext } from './session-context.js';
+import { CommandError, lockTimeout, noRight, type SessionContext } from './session-context.js';
 import { checkPid } from './votes.js';
 import {
   knowsWitnessTable,
@@ -14,6 +14,10 @@ import {
   witnessSql,
   witnessValues,
 } from './witness.js';
+
+/** Of pg_locks l: who has that lock, or waits for it, lets nobody else read the registry. */
+export const keepsReadersOut = `l.mode = 'AccessExclusiveLock' and l.relation = to_regclass('pgkeeper.cluster_state')
+  and l.database = (select oid from pg_database where datname = current_database())`;
 
 const undefinedTable = '42P01';
 /** Replay on a standby needed what the look had locked or read; it is over by the next one, and the vote of the session stays. */
@@ -27,36 +31,41 @@ export async function observe(session: SessionContext): Promise<Answer> {
   const schema = session.schemaKnown ? 'there' : await findSchema(client);
   session.schemaKnown = schema === 'there';
   try {
-    return withMemory(session, await observeOnce(session), schema === 'denied');
+    return withMemory(session, await observeOnce(session), schema === 'unreadable');
   } catch (error) {
     const { code } = error as { code?: string };
-    if (code === undefinedTable || code === noRight) session.schemaKnown = false;
+    const isUnreadable = code === noRight || code === lockTimeout;
+    if (code === undefinedTable || isUnreadable) session.schemaKnown = false;
     // A server never goes back into recovery, so once more is enough; without it a promotion would cost the vote that it rests on.
     else if (code !== recoveryEnded && code !== recoveryConflict) throw error;
-    return withMemory(session, await observeOnce(session), code === noRight);
+    return withMemory(session, await observeOnce(session), isUnreadable);
   }
 }
 
-async function findSchema(client: pg.Client): Promise<'there' | 'missing' | 'denied'> {
+type Schema = 'there' | 'missing' | 'unreadable';
+
+const schemaSql = `select case when to_regclass('pgkeeper.cluster_state') is null then 'missing'
+  when exists (select from pg_locks l where ${keepsReadersOut}) then 'unreadable' else 'there' end as schema`;
+
+async function findSchema(client: pg.Client): Promise<Schema> {
   try {
-    const { rows } = await client.query<{ known: boolean }>(
-      `select to_regclass('pgkeeper.cluster_state') is not null as known`,
-    );
-    return rows[0]?.known === true ? 'there' : 'missing';
+    const { rows } = await client.query<{ schema: Schema }>(schemaSql);
+    return rows[0]?.schema ?? 'missing';
   } catch (error) {
-    if ((error as { code?: string }).code === noRight) return 'denied';
+    if ((error as { code?: string }).code === noRight) return 'unreadable';
     throw error;
   }
 }
 
 /**
- * This role lost the right to read the registry (a REVOKE, a restore that brings its grants last). A session that failed for it would be a lost
- * vote, and a master that is fenced leaves nobody who could grant that right again: so the master goes on by the row that was read last, which
- * its worker alone changes. A standby is without a registry: it could not write the row of a new epoch.
+ * This role lost the right to read the registry (a REVOKE, a restore that brings its grants last), or somebody has locked its table or waits to (a
+ * VACUUM FULL behind a pg_dump). A session that failed for it would be a lost vote, and a master that is fenced leaves nobody who could grant that
+ * right again, and its lock on every standby: so the master goes on by the row that was read last, which its worker alone changes. A standby is
+ * without a registry: it could not write the row of a new epoch, or not tell which row is its last one.
  */
-function withMemory({ memory }: SessionContext, observation: Observation, isDenied: boolean): Answer {
-  if (!isDenied) memory.registry = observation.registry;
-  const registry = isDenied && !observation.inRecovery ? memory.registry : observation.registry;
+function withMemory({ memory }: SessionContext, observation: Observation, isUnreadable: boolean): Answer {
+  if (!isUnreadable) memory.registry = observation.registry;
+  const registry = isUnreadable && !observation.inRecovery ? memory.registry : observation.registry;
   return { kind: 'observed', observation: { ...observation, registry } };
 }
 

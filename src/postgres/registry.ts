@@ -17,7 +17,7 @@ import { parseLsn } from '../core/lsn.js';
 import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../core/reasons.js';
 import type { Voter } from '../core/types.js';
 import { type RegistryJson, registryOf } from './observation.js';
-import { CommandError, type SessionContext } from './session-context.js';
+import { CommandError, lockTimeout, type SessionContext } from './session-context.js';
 import type { Database } from './tables.js';
 
 /** Kysely on the one session: every query goes where the vote is. */
@@ -33,8 +33,6 @@ function databaseOf(session: Pick<SessionContext, 'client'>): Kysely<Database> {
 
 /** `row` as it is when it is locked. Returns what became of it, where the last statement tells. */
 type Change = (trx: Transaction<Database>, row: RegistryJson) => Promise<RegistryJson | undefined>;
-
-const lockTimeout = '55P03';
 
 function isLockTimeout(error: unknown): boolean {
   return (error as { readonly code?: unknown } | null)?.code === lockTimeout;

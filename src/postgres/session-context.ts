@@ -5,6 +5,8 @@ import type { LinkFailure, Observation, Registry } from '../core/types.js';
 
 /** SQLSTATE insufficient_privilege. */
 export const noRight = '42501';
+/** SQLSTATE lock_not_available. */
+export const lockTimeout = '55P03';
 
 export class CommandError extends Error {
   readonly kind: LinkFailure;

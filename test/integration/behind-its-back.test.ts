@@ -13,6 +13,7 @@ import { auditWrites, Writer } from '../../src/testbed/writer.js';
 import { pgkeeper } from '../support/command-line.js';
 import {
   FailoverCluster,
+  failoverTimeMs,
   installation,
   isStreaming,
   registryOf,
@@ -88,6 +89,40 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
         await master.server.query(`grant usage on schema pgkeeper to ${keeperRole}`);
         await masterPlaceKept(master, epoch, since);
       });
+
+    step(
+      'an exclusive lock on the registry, waited for or held for longer than T, costs no master',
+      async () => {
+        const { master, standby } = await masterAndStandby();
+        const { epoch } = await registryOf(master);
+        const since = performance.now();
+        const statusOn = ({ server }: TestNode) => pgkeeper(['status', '-d', server.conninfo()]);
+        const [dump, vacuum] = [await master.server.connect(), await master.server.connect()];
+        await dump.query('begin; select from pgkeeper.cluster_state');
+        const locked = vacuum.query('begin; lock table pgkeeper.cluster_state');
+        locked.catch(() => undefined);
+        const [waiting] = await Promise.all([
+          delay(500).then(() => statusOn(master)),
+          delay(1.2 * failoverTimeMs),
+        ]);
+        assert.match(waiting.err, /process \d+ waits for an exclusive lock/);
+        await dump.end();
+        await locked;
+        // Standbys learn of it with the next flush, and the client sees to that.
+        await three.untilWriting();
+        const [held, replayed] = await Promise.all([
+          statusOn(master),
+          statusOn(standby),
+          delay(1.2 * failoverTimeMs),
+        ]);
+        assert.match(held.err, /process \d+ holds an exclusive lock/);
+        assert.match(replayed.err, /locked by a transaction of the master/);
+        await three.untilWriting();
+        await vacuum.query('commit');
+        await vacuum.end();
+        await masterPlaceKept(master, epoch, since);
+      },
+    );
 
     step('a standby that somebody promotes is a standby of the master again, which goes on', async () => {
       const { master, standby } = await masterAndStandby();
