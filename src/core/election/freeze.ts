@@ -254,16 +254,19 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
   const known = registry?.epoch ?? 0;
   // Those who were given up may be a majority of the old cluster, and fight for epochs of their own: when they see this one, theirs is over.
   e.epoch = Math.max(known, ...seen) + (isForced(k) ? epochsOfTheLost : 1);
+  const ours = ownLink(k).obs;
   e.keepEpoch =
     e.cause === 'claim' &&
     registry?.master === k.settings.name &&
-    ownLink(k).obs?.registry?.epoch === known &&
+    ours?.registry?.epoch === known &&
+    // Promoted in psql: only the row of an epoch gives a timeline its id.
+    !isRowless(ours) &&
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
     isPromiseSeen(k) &&
     !registry.syncMembers.some((name) => mayHaveMissedBranch(k, name)) &&
     // What is held back has to be let go by the way that ends with the names.
-    ((registry?.syncWished ?? 0) > 0 || ownLink(k).obs?.names !== holdNames);
+    ((registry?.syncWished ?? 0) > 0 || ours.names !== holdNames);
   return e.keepEpoch;
 }
 

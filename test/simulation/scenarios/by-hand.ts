@@ -192,4 +192,29 @@ export const byHand: readonly Scenario[] = [
       shows: /L1/,
     },
   },
+  {
+    name: 'I17 the former master is up as a standby, and is promoted in psql before anybody is elected',
+    why: 'it has all votes and sees nothing newer, but no row tells of its timeline',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
+    play(stage) {
+      const { server } = stage.host('n1');
+      server.crash('kill -9');
+      stage.untilDecision('n1', 'server-started');
+      stage.host('n1').killWorker();
+      stage.run(15_000);
+      server.recovery.requestPromotion();
+      stage.until('n1 is promoted', () => server.writable);
+      stage.host('n1').startWorker();
+      stage.untilMaster('n1');
+      stage.writeThrough('n1');
+      // Nobody is brought back from a master without such a row.
+      stage.server('n3').recovery.requestPromotion();
+      stage.untilDecision('n3', 'rejoined');
+    },
+    without: {
+      rule: 'a claim on a timeline without a row does not keep its epoch',
+      replacements: one('core/election/freeze.js', '!isRowless(ours) &&', ''),
+      shows: /^L1: /,
+    },
+  },
 ];
