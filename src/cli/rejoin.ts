@@ -266,6 +266,9 @@ async function isOnOtherHistory(
   });
   // Asked after it: what streams from there is never ahead of it then.
   const { observation: theirs } = await sourceLook(source);
+  // A master that kept its place has no ballot of that epoch, nor has who streamed from it all the while.
+  const [own, other] = [ours.registry?.epoch ?? 0, theirs.registry?.epoch ?? Number.POSITIVE_INFINITY];
+  if (own > other) throw refused(`this node has epoch ${own}, and that server is master of epoch ${other}`);
   return isOtherHistory(ours, theirs) || isAhead(ours, theirs);
 }
 

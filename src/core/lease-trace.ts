@@ -3,8 +3,10 @@
  * has been silent there. With sync off only that lease stops an old master, so the last trace of it counts like a sight of
  * the master itself.
  */
+
 import type { Keeper, Link, Vote } from './state.js';
 import { compareRegistry, leaseMarginMs, type Observation, type Registry } from './types.js';
+import { mayBeOf } from './worker-names.js';
 
 /** Until when something was said on that voter of which this worker may have seen nothing. */
 export function missedOn(k: Keeper, link: Link): number {
@@ -36,8 +38,13 @@ function wasSetForward(k: Keeper, { obs, obsAt }: Link, now: Observation): boole
   return now.birthAgeMs - obs.birthAgeMs > k.now - obsAt + leaseMarginMs(k.settings) / 2;
 }
 
-function seeWorker(k: Keeper, name: string, at: number): void {
-  if (at > (k.workersSeenAt.get(name) ?? Number.NEGATIVE_INFINITY)) k.workersSeenAt.set(name, at);
+function seeWorker(k: Keeper, shown: string, at: number): void {
+  if (at > (k.workersSeenAt.get(shown) ?? Number.NEGATIVE_INFINITY)) k.workersSeenAt.set(shown, at);
+}
+
+/** When the worker of that node was last seen at work on any voter. */
+export function workerSeenAt(k: Keeper, node: string): number {
+  return Math.max(...[...k.workersSeenAt].filter(([shown]) => mayBeOf(shown, node)).map(([, at]) => at));
 }
 
 /** Takes in a look at a voter: is the master's worker there, and when did it last say something? */
@@ -45,20 +52,23 @@ export function followTrace(k: Keeper, link: Link, askedAt: number): void {
   const master = k.registry?.master;
   if (link.obs === null || master === undefined || master === null || link.voter === master) return;
   if (master === k.settings.name) return;
-  const session = link.obs.workers.find(({ name }) => name === master);
-  if (session !== undefined) {
-    const saidAt = askedAt - Math.max(0, session.silentMs);
-    link.trace = { master, saidAt, seenAt: askedAt };
-    k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);
-    return;
-  }
   const { trace } = link;
-  link.trace = null;
-  if (trace?.master !== master) return;
+  const saidAt = lastSaidAt(link.obs, master, askedAt);
+  link.trace = Number.isFinite(saidAt) ? { master, saidAt, seenAt: askedAt } : null;
+  k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);
+  // With an older word than before it is another session, which that worker has left behind.
+  if (trace?.master !== master || saidAt >= trace.saidAt - leaseMarginMs(k.settings)) return;
   const endsAt = trace.saidAt + k.settings.leaseTtlMs;
   // Ended in silence, as a look showed before; else cut, and the worker may have been answered until a moment ago.
   if (k.now >= endsAt && trace.seenAt >= lastWordAt(k, trace.saidAt)) return;
   k.seenByPeerAt = Math.max(k.seenByPeerAt, Math.min(k.now, endsAt));
+}
+
+/** In whichever of its sessions there. -Infinity = it has none. */
+function lastSaidAt({ workers }: Observation, worker: string, askedAt: number): number {
+  let leastMs = Number.POSITIVE_INFINITY;
+  for (const { name, silentMs } of workers) if (mayBeOf(name, worker)) leastMs = Math.min(leastMs, silentMs);
+  return askedAt - Math.max(0, leastMs);
 }
 
 /** The newest row counts. By one that names another master that node was master before this worker heard of it. */
@@ -72,11 +82,11 @@ export function adopt(k: Keeper, registry: Registry): void {
 /** What its worker said on the voters until now was noted as that of a standby. */
 function followNewMaster(k: Keeper, master: string | null): void {
   if (master === null || master === k.settings.name) return;
-  k.seenByPeerAt = Math.max(k.seenByPeerAt, k.workersSeenAt.get(master) ?? Number.NEGATIVE_INFINITY);
+  k.seenByPeerAt = Math.max(k.seenByPeerAt, workerSeenAt(k, master));
   for (const link of k.links.values()) {
-    const session = link.obs?.workers.find(({ name }) => name === master);
-    if (session === undefined || link.voter === master) continue;
-    link.trace = { master, saidAt: link.obsAt - Math.max(0, session.silentMs), seenAt: link.obsAt };
+    if (link.obs === null || link.voter === master) continue;
+    const saidAt = lastSaidAt(link.obs, master, link.obsAt);
+    if (Number.isFinite(saidAt)) link.trace = { master, saidAt, seenAt: link.obsAt };
   }
 }
 

@@ -6,6 +6,8 @@ import type { Voter } from './types.js';
 
 export interface Master {
   readonly kind: 'master';
+  /** Since it got stuck: nothing is acknowledged here any more. */
+  holdProven: boolean;
   readonly since: number;
   /** Whom a synchronous list means that names this node in its place; null = nobody. */
   oldMaster: string | null;

@@ -207,7 +207,7 @@ export interface Keeper {
   lateAt: number;
   /** Since when this standby streams from nobody with the interval of an election, under that primary_conninfo. */
   shortRetry: { readonly conninfo: string; readonly since: number } | null;
-  /** When each node's worker was last seen at work on any voter. */
+  /** When each worker was last seen at work on any voter, by the name that its session shows (worker-names.ts). */
   readonly workersSeenAt: Map<string, number>;
   nextId: number;
   random: number;

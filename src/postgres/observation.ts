@@ -1,6 +1,5 @@
 /** One look at a server: the statement, and how its row becomes an Observation. */
 
-import { cutMark } from '../core/handover/switchover-checks.js';
 import { parseLsn } from '../core/lsn.js';
 import {
   fencedStates,
@@ -11,6 +10,7 @@ import {
   type WorkerTrace,
 } from '../core/types.js';
 import { ballotOf } from '../core/votes/ballot.js';
+import { cutMark } from '../core/worker-names.js';
 import { activitySql } from './activity.js';
 import { wholeConninfo } from './node-address.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
@@ -27,11 +27,13 @@ export const shortRetryInterval = '11ms';
 
 /**
  * Workers with a session here, by a pattern whose group is the name; a name that fills application_name may be cut, and is marked. Whoever
- * may connect can go by such a name: a worker has pg_monitor, too.
+ * may connect can go by such a name: a worker has pg_monitor, too. With track_activities = off nobody knows when a session was last used: one that
+ * holds a vote counts as used just now.
  */
 export const workersSql = (pattern: string): string => `(select json_agg(json_build_object(
     'name', w.name || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end,
-    'silentMs', extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000,
+    'silentMs', extract(epoch from clock_timestamp() - coalesce(a.state_change,
+      (select clock_timestamp() from pg_locks l where l.pid = a.pid and l.locktype = 'advisory' limit 1), a.backend_start)) * 1000,
     'fenced', a.application_name ~ '^pgk (${fencedStates.join('|')}) '))
     from pg_stat_activity a, substring(a.application_name from ${pattern}) as w(name) where w.name is not null
       and (pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member')))`;

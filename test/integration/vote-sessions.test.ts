@@ -139,6 +139,22 @@ describe('a vote', { concurrency: false }, () => {
     assert.deepEqual(await workers(600_000), []);
   });
 
+  test('shows as used just now where the server does not track activities (I21)', async () => {
+    await servers.master.changeSettings({ track_activities: 'off' });
+    await until('new sessions go by it', async () => {
+      const rows = await servers.master.query(`select where current_setting('track_activities') = 'off'`);
+      return rows.length > 0;
+    });
+    const [holder, other] = [await sessionTo('n1', 'n1'), await sessionTo('n1', 'n2')];
+    await servers.master.query('select pg_sleep(0.3)');
+    assert.equal(await holder.isGranted(), true);
+    const look = await other.answer({ kind: 'observe' });
+    await servers.master.changeSettings({ track_activities: 'on' });
+    assert.ok(look.kind === 'observed');
+    const silent = look.observation.workers.filter(({ silentMs }) => silentMs >= 300).map(({ name }) => name);
+    assert.deepEqual([silent, look.observation.workers.length], [['n2'], 2]);
+  });
+
   test('can be had on a server that is full (B10)', async () => {
     for (;;) {
       try {

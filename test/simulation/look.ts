@@ -35,8 +35,12 @@ export function lookAt(session: Session): Observation {
 
 function tracesOf(server: Server): readonly WorkerTrace[] {
   const traces: WorkerTrace[] = [];
-  for (const { kind, owner, idleSince, fenced } of server.sessions)
-    if (kind === 'worker') traces.push({ name: owner, silentMs: server.clock.ageMs(idleSince), fenced });
+  for (const { kind, owner, shownAs, idleSince, bornAt, locked, fenced } of server.sessions) {
+    if (kind !== 'worker') continue;
+    const untrackedMs = locked ? 0 : server.clock.ageMs(bornAt);
+    const silentMs = server.tracksActivity ? server.clock.ageMs(idleSince) : untrackedMs;
+    traces.push({ name: shownAs ?? owner, silentMs, fenced });
+  }
   return traces;
 }
 

@@ -41,6 +41,8 @@ export class Server extends Execution {
   /** The user's files: for a mistake PostgreSQL takes nothing over, and does not start; or they have the line synchronous_standby_names = ''. */
   filesAreBroken = false;
   filesSayEmpty = false;
+  /** track_activities: without it pg_stat_activity has no state_change. */
+  tracksActivity = true;
   standbySignal: boolean;
   cleanShutdown = true;
   broken = false;
@@ -99,9 +101,8 @@ export class Server extends Execution {
   startFails = false;
   /** The application notifies with every commit. */
   clientsNotify = false;
-  /** A mistake: the registry is written with NOTIFY whoever else waits with one. */
+  /** Mistakes: the registry is written with NOTIFY whoever else waits with one; the row of a witness is what was written last, not the newest. */
   alwaysNotifies = false;
-  /** A mistake: the row of a witness is what was written last, not the newest. */
   movesBack = false;
 
   constructor(

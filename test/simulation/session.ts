@@ -12,6 +12,8 @@ export class Session {
   token = '';
   /** The node whose worker this is. */
   owner = '';
+  /** Where application_name does not show that name as it is. */
+  shownAs: string | null = null;
   /** What that worker shows by its application_name: its server is no master. */
   fenced = false;
   configuration: Configuration;

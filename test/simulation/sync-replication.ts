@@ -27,7 +27,7 @@ export function releaseBy(server: Server, sender: WalSender): void {
   if (server.inRecovery || sender.priority === 0 || sender.state !== 'streaming') return;
   const { quorum, needed } = sender.setting;
   // PostgreSQL counts two walsenders of one name as two standbys, also for the moment in which a standby that reconnected
-  // still has its old walsender: k >= 2 then means k - 1. A stated limit (a slot prevents it), so one name counts once here.
+  // still has its old walsender: k >= 2 then means k - 1. A stated limit (P42; a slot prevents it), so one name counts once here.
   if (server.waiters.length === 0 && server.released >= sender.flushed) return;
   const counted: WalSender[] = [];
   for (const [place, other] of server.senders.entries()) {

@@ -39,7 +39,7 @@ function workersAtWork({ server }: Session, leaseTtlMs: number, knownMs: number)
   const recentMs = recentlyUsedMs(leaseTtlMs);
   for (const { kind, running, idleSince, bornAt, owner } of server.sessions) {
     const idleMs = running ? 0 : server.clock.ageMs(idleSince);
-    const isKnown = kind === 'worker' && server.clock.ageMs(bornAt) >= knownMs;
+    const isKnown = kind === 'worker' && server.tracksActivity && server.clock.ageMs(bornAt) >= knownMs;
     if (isKnown && idleMs >= 0 && idleMs <= recentMs) workers.push(owner);
   }
   return workers;

@@ -8,6 +8,7 @@ import { findingsOfQuorum } from './check-quorum.js';
 import { registryFindings } from './check-registry.js';
 import { slotFindings } from './check-slots.js';
 import { syncFindings } from './check-sync.js';
+import { traceFindings } from './check-traces.js';
 import { about, type Finding } from './finding.js';
 
 export function findingsOfCluster(
@@ -28,6 +29,7 @@ export function findingsOfCluster(
     ...registryFindings(cluster),
     ...findingsOfQuorum(cluster),
     ...syncFindings(cluster),
+    ...traceFindings(cluster, facts),
   ];
 }
 

@@ -96,6 +96,7 @@ const settingNames = [
   'wal_retrieve_retry_interval',
   'allow_alter_system',
   'log_statement',
+  'track_activities',
 ] as const;
 
 /** `synced` is a column from 17 on. */

@@ -13,7 +13,8 @@ export function slotFindings(cluster: ClusterLook, facts: readonly ServerFacts[]
     if (look === null || server === undefined || nodes.length < 2) return [];
     const stranded = strandedFindings(server);
     // Settings that cannot be read have a finding of their own.
-    if (settingsOfNode(look, server.name).settings?.manageSlots === false) return stranded;
+    if (settingsOfNode(look, server.name).settings?.manageSlots === false)
+      return [...stranded, ...slotlessFindings(cluster, server)];
     const others = nodes.map(({ voter }) => voter.name).filter((name) => name !== server.name);
     const found = [
       ...stranded,
@@ -38,6 +39,20 @@ function strandedFindings(server: ServerFacts): readonly Finding[] {
         `if it is left over from when this node was master: SELECT pg_drop_replication_slot('${name.replaceAll("'", "''")}');`,
       ),
     );
+}
+
+/** A slot takes one connection at a time; without one, two of the same standby count as two standbys (SPEC.md, P42). */
+function slotlessFindings({ registry }: ClusterLook, server: ServerFacts): readonly Finding[] {
+  if (registry.syncWished < 2) return [];
+  return [
+    about(
+      'warning',
+      server.name,
+      'slots',
+      `manage_slots is off, and commits wait for ${registry.syncWished} standbys: one that streams without a slot counts twice while its master has not noticed the end of its last connection`,
+      'pg_keeper.manage_slots = on; or give every standby a primary_slot_name, and every node that slot',
+    ),
+  ];
 }
 
 function boundFindings(server: ServerFacts): readonly Finding[] {

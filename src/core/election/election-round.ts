@@ -140,9 +140,13 @@ export function failClaim(k: Keeper, turn: Turn, why: string): void {
   retire(k, turn);
 }
 
-/** Is what is known of that voter of this round, and asked for since its vote is held? Before, others could change it. */
-export function isFresh(e: Election, link: Link): boolean {
-  return link.vote !== null && seenSince(link, Math.max(link.vote.grantedAt, e.startedAt));
+/**
+ * Is what is known of that voter of this round, and asked for since the last of the votes came? Before, others could change it; and by a
+ * vote that was still the master's, a row that this voter has flushed could be confirmed (confirmation.ts).
+ */
+export function isFresh(k: Keeper, e: Election, link: Link): boolean {
+  const grants = [...k.links.values()].map(({ vote }) => vote?.grantedAt ?? e.startedAt);
+  return link.vote !== null && seenSince(link, Math.max(e.startedAt, ...grants));
 }
 
 /**

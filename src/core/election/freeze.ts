@@ -41,7 +41,7 @@ import { won } from './new-master.js';
 import { hidesNewerRow, leadsNowhere } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
-import { followsUnfinished, mayPoint, resumeAfterMs } from './stopping.js';
+import { followsUnfinished, mayPoint, resumeAfterMs, wouldAcknowledge } from './stopping.js';
 import { awaitLease } from './voting.js';
 
 /** After that long, nodes that will not freeze are left out when the others suffice. */
@@ -86,7 +86,7 @@ function lookAtHeld(k: Keeper, turn: Turn, e: Election, held: readonly Voter[]):
   let all = true;
   for (const voter of held) {
     const link = linkOf(k, voter.name);
-    if (link === undefined || isFresh(e, link)) continue;
+    if (link === undefined || isFresh(k, e, link)) continue;
     observe(k, turn, link, 0);
     all = false;
   }
@@ -113,7 +113,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     note(k, turn, 'election-aborted', { why: 'the cluster is paused' });
     return abandon(k, turn, e, k.settings.keepaliveTimeMs);
   }
-  if (!standsBehind(k, turn, e, obs)) return waitForMajority(k, turn, e);
+  if (wouldAcknowledge(k, e) || !standsBehind(k, turn, e, obs)) return waitForMajority(k, turn, e);
   if (e.cause === 'claim' && [...e.frozen].some((name) => own.obsAt < (linkOf(k, name)?.obsDoneAt ?? 0)))
     return;
   if (e.cause === 'failover' && !registry.nodes.some(({ name }) => name === k.settings.name)) {
@@ -281,7 +281,7 @@ export function nodeAhead(k: Keeper, e: Election): Link | null {
   for (const voter of heldVoters(k)) {
     const link = linkOf(k, voter.name);
     if (voter.kind !== 'node' || voter.name === k.settings.name) continue;
-    if (!link?.obs || !isFresh(e, link) || !isComparable(link.obs, ours)) continue;
+    if (!link?.obs || !isFresh(k, e, link) || !isComparable(link.obs, ours)) continue;
     // A writable server moves on: only what it flushed after the other's answer can be compared.
     if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt) continue;
     if (leadsNowhere(k, link.obs)) continue;

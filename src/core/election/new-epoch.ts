@@ -31,10 +31,12 @@ const unprovenBoundMs = 200;
 const leaveMs = 600;
 
 /** Sync wished: nothing is acknowledged without others, by the hold or by the names that are in force (of files with a mistake, the ones before). */
-export function mayWait(k: Keeper): boolean {
+export function mayWait(k: Keeper, e: Election): boolean {
   const { registry } = k;
   if (registry === null || registry.syncWished === 0 || registry.master !== k.settings.name) return false;
-  return registry.syncNeeded > 0 || ownLink(k).obs?.names === holdNames;
+  if (registry.syncNeeded > 0) return true;
+  // A standby has rested under hold. On a master one that shows may not be in force yet (P12).
+  return ownLink(k).obs?.names === holdNames && (e.cause === 'failover' || e.holdProven);
 }
 
 /** Those that can follow only when they are copied get their votes, and time to leave with them. */
@@ -192,7 +194,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   }
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
   if (isUnable && due(k, turn, e.phaseAt + unableBoundMs)) {
-    if (!mayWait(k) && !isHoldProven(k, turn, e)) return;
+    if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }
   if (!isKept && leaveOutUnproven(k, turn, e, e.sync, e.writtenLsn)) return;

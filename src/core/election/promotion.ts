@@ -51,7 +51,7 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!hasLease(k)) {
     const waits = e.phase === 'establish' || (e.phase === 'epoch' && e.cause === 'claim');
-    if (waits && mayWait(k)) return keepWaiting(k, turn, 'the votes are lost');
+    if (waits && mayWait(k, e)) return keepWaiting(k, turn, 'the votes are lost');
     if (fenceable) return fail(k, turn, 'the votes are lost');
     note(k, turn, 'election-aborted', { why: 'the votes are lost' });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
@@ -210,9 +210,8 @@ export function ingestPromotion(
   if (answer.kind === 'wish') {
     e.file = answer.file;
     e.wishRead = true;
-    // Here the hold would never end. Whoever has files that work goes first.
-    const isHeld = willSync(k, e) || ownLink(k).obs?.names === holdNames;
-    if (!answer.readable && e.cause === 'failover' && !e.sent.has('promote') && isHeld) {
+    // Here a hold would never end, and nobody would see that this server was asked to promote. Whoever has files that work goes first.
+    if (!answer.readable && e.cause === 'failover' && !e.sent.has('promote')) {
       note(k, turn, 'election-aborted', { why: 'the configuration files of this server have a mistake' });
       return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'the files to be mended');
     }

@@ -5,6 +5,7 @@
  */
 
 import type { Election } from '../election-state.js';
+import { workerSeenAt } from '../lease-trace.js';
 import { everybody, linkOf, votersOf } from '../links.js';
 import { isAskedToPromote } from '../ranking.js';
 import type { Arrived, Keeper, Link } from '../state.js';
@@ -90,7 +91,7 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
   return [...all.values()].filter(({ kind, name }) => {
     if (kind !== 'node' || name === k.settings.name || isGivenUpBy(k, name)) return false;
     const link = linkOf(k, name);
-    if (!held.has(name) || link === undefined || !isFresh(e, link) || link.obs === null) return true;
+    if (!held.has(name) || link === undefined || !isFresh(k, e, link) || link.obs === null) return true;
     return !link.obs.inRecovery || isAskedToPromote(link.obs);
   });
 }
@@ -101,11 +102,7 @@ function rivalsEndAt(k: Keeper, e: Election): number {
   const votes = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote ?? null);
   const granted = Math.max(...votes.map((vote) => (vote === null ? never : vote.grantedAt + vote.ttlMs)));
   const ends = rivals(k, e).map(({ name }) => {
-    const seenAt = Math.max(
-      linkOf(k, name)?.lastAlive ?? never,
-      k.workersSeenAt.get(name) ?? never,
-      missedUntil(k),
-    );
+    const seenAt = Math.max(linkOf(k, name)?.lastAlive ?? never, workerSeenAt(k, name), missedUntil(k));
     return seenAt + failoverTimeMs(k.settings);
   });
   return ends.reduce((latest, end) => Math.max(latest, Math.min(granted, end)), never);

@@ -82,9 +82,9 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
 /**
  * A claim whose names of before are in force, after somebody has fought for an epoch. A node that is pointed here would let commits go before the
  * new row is established, and a row of that election, should there be one, is newer than they are. The same where a member of R may be unable to follow.
- * Once the hold shows, a new walsender counts for nothing.
+ * Once the hold shows, a new walsender counts for nothing. Nor is its row written before: above that one the ballot would be none to wonder at.
  */
-function wouldAcknowledge(k: Keeper, e: Election): boolean {
+export function wouldAcknowledge(k: Keeper, e: Election): boolean {
   if (e.cause !== 'claim' || !meetsSync(k)) return false;
   if (isUnderHold(k, e) || ownLink(k).obs?.names === '') return false;
   return e.epoch > e.baseEpoch + 1 || heldVoters(k).some(({ name }) => mayConfirmFalsely(k, name));

@@ -33,7 +33,7 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   // The looks that the freeze needs, while the other votes are still on their way.
   for (const voter of held) {
     const link = linkOf(k, voter.name);
-    if (link !== undefined && !isFresh(e, link)) observe(k, turn, link, 0);
+    if (link !== undefined && !isFresh(k, e, link)) observe(k, turn, link, 0);
   }
   const tookMs = Math.round(k.now - e.phaseAt);
   const ownHeld = held.some((voter) => voter.name === k.settings.name);

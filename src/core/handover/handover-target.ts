@@ -10,7 +10,8 @@ import type { Keeper } from '../state.js';
 import { due, send, type Turn, wake } from '../turn.js';
 import { compareRegistry, type Observation, type OpenRequest, type Registry } from '../types.js';
 import { heldVoters, isVoteGood } from '../votes/lease.js';
-import { isSeen, type SwitchoverFacts, streamOf, switchoverProblem } from './switchover-checks.js';
+import { mayBeOf } from '../worker-names.js';
+import { type SwitchoverFacts, streamOf, switchoverProblem } from './switchover-checks.js';
 
 /** Votes are tried for every half a second at most. */
 const voteSlackMs = 1000;
@@ -125,7 +126,7 @@ function factsOf(k: Keeper, registry: Registry, obs: Observation, target: string
     target,
     master: obs,
     standby: link?.session === 'open' ? link.obs : null,
-    workerSeen: isSeen(obs.workers, target),
+    workerSeen: obs.workers.some(({ name }) => mayBeOf(name, target)),
     held: new Set(heldVoters(k).map(({ name }) => name)),
     quorum: k.settings.quorum,
   };

@@ -6,7 +6,7 @@
 import { formatLsn, type Lsn } from '../lsn.js';
 import { isInMaintenance, priorityOf } from '../plan.js';
 import { isOtherHistory } from '../ranking.js';
-import type { Observation, Registry, WorkerTrace } from '../types.js';
+import type { Observation, Registry } from '../types.js';
 import { neededOf } from '../votes/lease.js';
 
 export interface SwitchoverFacts {
@@ -122,16 +122,6 @@ export function streamOf(
   name: string,
 ): Observation['replication'][number] | undefined {
   return replication.find((row) => row.name === name && row.state === 'streaming');
-}
-
-/** Stands for the end of a name that application_name had no room for. */
-export const cutMark = '...';
-
-export function isSeen(workers: readonly WorkerTrace[], name: string): boolean {
-  return workers.some(
-    ({ name: shown }) =>
-      shown === name || (shown.endsWith(cutMark) && name.startsWith(shown.slice(0, -cutMark.length))),
-  );
 }
 
 /** Null = nothing speaks against it. */

@@ -93,6 +93,8 @@ function noteReplay(k: Keeper, { role, ours, moves }: Stray): void {
 
 function unfence(k: Keeper, turn: Turn, stray: Stray): boolean {
   const { role, theirs, ours, otherHistory } = stray;
+  // The row of a source under hold may have been passed by, and the one that tells so be among what is not replayed here.
+  if (theirs.names === holdNames && !(isSettled(ours) || ours.waitsForWal)) return false;
   role.strayedSince ??= k.now;
   const until = role.strayedSince + replayBoundMs;
   // An election made it follow again: the mark goes by the hand that holds its vote, nothing needs to be rewound.
@@ -151,10 +153,12 @@ const modeFor = (otherHistory: boolean): RejoinMode =>
 
 /** Waits for a majority of others first, and for its own vote. */
 function rejoin(k: Keeper, turn: Turn, stray: Stray, mode: RejoinMode, why: string): true {
+  const { role, ours, masterVoter } = stray;
   if (isMissed(k, turn, stray)) {
-    if (ownLink(k).vote !== null) releaseVotes(k, turn);
+    // Whom it follows may be copied before its turn comes.
+    if (followsDeadEnd(k, turn, role, ours)) leaveDeadEnd(k, turn, role, ours);
+    else if (ownLink(k).vote !== null) releaseVotes(k, turn);
   } else if (mayLeave(k, turn)) {
-    const { role, ours, masterVoter } = stray;
     const mayStayPointed = mode !== 'copy-other-history' && isPointedAt(ours, masterVoter);
     if (mayStayPointed || hasLeftSource(k, turn, role, ours)) enterRejoin(k, turn, stray.master, mode, why);
   }

@@ -105,9 +105,17 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   trackEstablished(k, turn, m, own.obs);
   if (own.obs.registry !== null && mayWitnessesHave(k, m)) tellWitnesses(k, turn, own.obs.registry);
   if (decideHandover(k, turn, m, own.obs)) return;
+  if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.obs);
+  m.holdProven = false;
   decideSync(k, turn, m, own.obs);
-  if (isStuck(k, turn, m)) return letOthersLeave(k, turn);
   decideMembership(k, turn, m);
+}
+
+/** Votes and guard go only when commits wait for certain: the row that switched sync on may be on no majority, and names that show prove nothing (P12). */
+function giveWay(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
+  if (m.holdProven || (k.registry?.syncNeeded ?? 0) > 0) return letOthersLeave(k, turn);
+  const isShown = names === holdNames;
+  send(k, turn, ownLink(k), isShown ? { kind: 'prove-hold' } : { kind: 'set-names', names: holdNames });
 }
 
 /**
@@ -203,6 +211,7 @@ export function ingestMaster(
   if (event.kind === 'hook-done' && event.hook === 'after') m.commandRuns = false;
   ingestHandover(k, turn, m, event, arrived);
   if (arrived === null) return;
+  if (arrived.answer.kind === 'proven') m.holdProven = arrived.answer.proven;
   if (arrived.voter === k.settings.name && arrived.answer.kind === 'observed') {
     noteStreaming(k, m, arrived.answer.observation, arrived.sentAt);
   }

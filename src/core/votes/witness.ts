@@ -78,11 +78,12 @@ export function rowInForce(k: Keeper, ours: Registry): Registry {
 
 /**
  * Was it seen that what this epoch's row promises holds? Before, no witness is told of it: a worker that finds the row on its
- * own server, with no witness that knows of it, must have it established like one just written.
+ * own server must have it established like one just written, unless a witness or k members show it. Also where there is no witness: one may come.
  */
 export function isPromiseSeen(k: Keeper): boolean {
   const { registry } = k;
-  const witnesses = votersOf(k).filter(({ kind }) => kind === 'witness');
-  if (registry === null || registry.syncNeeded === 0 || witnesses.length === 0) return true;
-  return witnesses.some(({ name }) => linkOf(k, name)?.obs?.registry?.epoch === registry.epoch);
+  if (registry === null) return true;
+  const showsEpoch = (name: string) => linkOf(k, name)?.obs?.registry?.epoch === registry.epoch;
+  if (registry.syncMembers.filter(showsEpoch).length >= registry.syncNeeded) return true;
+  return votersOf(k).some(({ kind, name }) => kind === 'witness' && showsEpoch(name));
 }

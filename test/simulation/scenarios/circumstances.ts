@@ -1,6 +1,7 @@
 /** What befalls the cluster of a play: operators, a postmaster that hangs; and what it must bear meanwhile. */
 import { openRequest } from '../../../src/core/plan.js';
 import type { Registry, Voter } from '../../../src/core/types.js';
+import { Connection } from '../network.js';
 import { withOpenRequest } from '../planned-work-model.js';
 import type { Recovery } from '../recovery.js';
 import type { Server } from '../server.js';
@@ -113,6 +114,15 @@ export function resetVotes(stage: Stage, master: string, voters: readonly string
     stage.endSessionOn(voter, master);
     stage.resetStream(voter);
   }
+}
+
+/** A session of that worker that stays on the voter: its end got lost. */
+export function leaveSession(stage: Stage, voter: string, worker: string): void {
+  const { network } = stage.cluster;
+  const connection = new Connection(network, stage.host(worker), stage.server(voter).machine);
+  stage.server(voter).accept(connection, 'worker', 'app', (session) => {
+    if (typeof session !== 'string') session.owner = worker;
+  });
 }
 
 /** Its postmaster hangs: who comes from elsewhere gets no answer, and those who were there are gone. */

@@ -42,7 +42,15 @@ export const clocks: readonly Scenario[] = [
     },
     without: {
       rule: 'what was said before a jump of the clock counts as missed',
-      replacements: one('core/lease-trace.js', ' || wasSetForward(k, link, now)', ''),
+      replacements: [
+        ...one('core/lease-trace.js', ' || wasSetForward(k, link, now)', ''),
+        // An older word than before would pass for that of another session. That covers the master's worker, and no rival.
+        ...one(
+          'core/lease-trace.js',
+          'saidAt >= trace.saidAt - leaseMarginMs(k.settings)',
+          'Number.isFinite(saidAt)',
+        ),
+      ],
       shows: /^S1: /,
     },
   },

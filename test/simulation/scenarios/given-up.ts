@@ -156,7 +156,7 @@ export const givenUp: readonly Scenario[] = [
       rule: 'a rival is alive where its worker was seen on any voter',
       // Its server was frozen, so that its worker has not looked there for long: that alone would be enough.
       replacements: [
-        ...one('core/election/rivals.js', 'k.workersSeenAt.get(name) ?? never', 'never'),
+        ...one('core/election/rivals.js', 'workerSeenAt(k, name)', 'never'),
         ...silenceIsSilence,
       ],
       shows: /^S[13]: |n2 is dead/,

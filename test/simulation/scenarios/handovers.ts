@@ -190,8 +190,11 @@ export const handovers: readonly Scenario[] = [
     play(stage) {
       paused(stage);
       stage.writeAll();
+      const givesAway = (row: Registry) => openRequest(row)?.state === 'handing-over';
+      // Before it hears that the row is written.
+      onWrite(stage, 'n1', givesAway, () => stage.host('n1').stallWorker());
       askSwitchover(stage, 'n2');
-      stage.until('the place is given away', () => openRequest(stage.row('n1'))?.state === 'handing-over');
+      stage.until('the place is given away', () => givesAway(stage.row('n1')));
       workerDiesBeforeCut(stage);
     },
     without: pauseIsBelieved,

@@ -158,7 +158,11 @@ export const mistakes: readonly Scenario[] = [
     },
     without: {
       rule: 'a candidate that is under hold and cannot end it gives way, too',
-      replacements: one('core/election/promotion.js', ' || ownLink(k).obs?.names === holdNames', ''),
+      replacements: one(
+        'core/election/promotion.js',
+        'if (!answer.readable &&',
+        'if (willSync(k, e) && !answer.readable &&',
+      ),
       shows: /^L1: /,
     },
   },
@@ -230,7 +234,7 @@ export const mistakes: readonly Scenario[] = [
     },
     without: {
       rule: 'who waits for its votes has proof that commits wait',
-      replacements: one('core/election/new-epoch.js', 'registry.syncNeeded > 0 || ', 'true || '),
+      replacements: one('core/election/new-epoch.js', 'if (registry.syncNeeded > 0)', 'if (true)'),
       shows: /acknowledges nothing/,
     },
   },

@@ -1,6 +1,7 @@
 /** Promotions that got no row of their own before somebody else was promoted past them (I17). */
 import { withPriority } from '../planned-work-model.js';
 import { stallsAsPromoted, workerStartsServer } from './circumstances.js';
+import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 
 export const passedOver: readonly Scenario[] = [
@@ -84,6 +85,37 @@ export const passedOver: readonly Scenario[] = [
       rule: 'a change that a majority shows not to have is passed over',
       replacements: one('core/election/overtaken.js', ' && !isOnNoMajority(k, theirs.registry)', ''),
       shows: /one of n3, n1, n4, n5 is master/,
+    },
+  },
+  {
+    name: 'I17 a node waits for its turn to be copied, and still follows the promoted server, which is copied first',
+    why: 'no election has held its vote since, and the copy has the same timeline number',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      stallsAsPromoted(stage);
+      const followers = ['n3', 'n4', 'n5'];
+      stage.until('all follow', () => followers.every((name) => stage.server(name).branch.tli === 2));
+      // Nobody ends that server, so it looks like a promotion that may still get its row.
+      killWorkerAndGuard(stage.host('n2'));
+      stage.run(5000);
+      stage.isolate('n2');
+      stage.cut('n1', 'n5');
+      workerStartsServer(stage, 'n1');
+      stage.untilDecision('n1', 'promoted');
+      stage.heal('n1', 'n5');
+      stage.run(1500);
+      stage.heal('n2');
+      stage.host('n2').startWorker();
+      stage.run(90_000);
+    },
+    without: {
+      rule: 'who waits for its turn leaves a dead end meanwhile',
+      replacements: one(
+        'core/roles/coming-back.js',
+        'its turn comes.\n        if (',
+        'its turn comes.\n        if (false && ',
+      ),
+      shows: /^S5: /,
     },
   },
 ];

@@ -10,6 +10,7 @@ import { edits } from './edits.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
+import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
 import { liveness } from './liveness.js';
 import { locks } from './locks.js';
@@ -36,6 +37,7 @@ import { switchedOff } from './switched-off.js';
 import { syncSet } from './sync-set.js';
 import { tooLate } from './too-late.js';
 import { unnoticed } from './unnoticed.js';
+import { unproven } from './unproven.js';
 import { unseen } from './unseen.js';
 import { voterChanges } from './voters.js';
 import { votes } from './votes.js';
@@ -82,6 +84,8 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'newer-rows': newerRows,
   'other-rows': otherRows,
   'switched-off': switchedOff,
+  'last-row': lastRow,
+  unproven,
 };
 
 export function playNamed(text: string): Scenario {

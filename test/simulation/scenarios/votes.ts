@@ -1,19 +1,8 @@
 /** Votes and the lease: when a vote may be given (A10), when it is given back (B3, B6), who may still believe in one (A11, A12). */
-import { Connection } from '../network.js';
-import { expectDead, resetVotes, seemsDead, takesNobody } from './circumstances.js';
+import { expectDead, leaveSession, resetVotes, seemsDead, takesNobody } from './circumstances.js';
 import { killWorkerAndGuard, withoutGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
-import type { Stage } from './stage.js';
 import { stopsStreaming } from './streams.js';
-
-/** A session of that worker that stays on the voter: its end got lost. */
-function leaveSession(stage: Stage, voter: string, worker: string): void {
-  const { network } = stage.cluster;
-  const connection = new Connection(network, stage.host(worker), stage.server(voter).machine);
-  stage.server(voter).accept(connection, 'worker', 'app', (session) => {
-    if (typeof session !== 'string') session.owner = worker;
-  });
-}
 
 export const votes: readonly Scenario[] = [
   {

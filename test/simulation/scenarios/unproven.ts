@@ -1,0 +1,160 @@
+/** Sync off: what is believed of a lease, a hold or a promotion does not show where it is looked for (I4, I21, I22). */
+import { cutMark } from '../../../src/core/worker-names.js';
+import { leaveSession, restartWorker, takesNobody, waitsToPromote, writesOn } from './circumstances.js';
+import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+import { takesNoStandby } from './streams.js';
+
+const standbys = ['n2', 'n3'];
+const all = ['n1', ...standbys];
+
+/** A firewall lets nobody in on n1. Its own clients write, and its worker gets out. Returns what ends that. */
+function closesItsPort(stage: Stage): () => void {
+  takesNobody(stage, 'n1');
+  const takesStandbys = takesNoStandby(stage.server('n1'));
+  for (const name of standbys) stage.resetStream(name);
+  return () => {
+    Reflect.deleteProperty(stage.server('n1'), 'accept');
+    takesStandbys();
+  };
+}
+
+/** The others ask for the votes again and again, and get them when the worker of n1 dies. Its guard waits for the end of the lease. */
+function diesBehindClosedPort(stage: Stage): void {
+  const opens = closesItsPort(stage);
+  stage.run(25_000);
+  stage.host('n1').killWorker();
+  writesOn(stage, all, 20_000);
+  opens();
+}
+
+/** As application_name shows a worker whose node has a long name (observation.ts). */
+function hasLongName(stage: Stage, name: string): void {
+  for (const voter of standbys)
+    for (const session of stage.server(voter).sessions)
+      if (session.owner === name) session.shownAs = `${name}${cutMark}`;
+}
+
+export const unproven: readonly Scenario[] = [
+  {
+    name: 'I21 nobody gets in on the master, and its worker dies',
+    why: 'only its sessions on the voters tell that it had the lease until now',
+    setting: { nodes: 3, names: '' },
+    play: diesBehindClosedPort,
+  },
+  {
+    name: 'I21 the same, and the voters have track_activities = off',
+    why: 'no session tells when it was last used',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      for (const name of all) stage.server(name).tracksActivity = false;
+      diesBehindClosedPort(stage);
+    },
+  },
+  {
+    name: 'I21 the same, and the name of the master has no room in application_name',
+    why: 'its sessions show under another one',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      hasLongName(stage, 'n1');
+      diesBehindClosedPort(stage);
+    },
+    without: {
+      rule: 'a name that was cut may be that of any node which begins so',
+      replacements: one('core/lease-trace.js', 'mayBeOf(name, worker)', 'name === worker'),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I21 the same, and a session that its worker has left behind comes first on the voters',
+    why: 'that one is silent',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      for (const voter of standbys) leaveSession(stage, voter, 'n1');
+      restartWorker(stage);
+      stage.run(3000);
+      diesBehindClosedPort(stage);
+    },
+    without: {
+      rule: 'of several sessions the one that was used last counts',
+      replacements: one(
+        'core/lease-trace.js',
+        'Math.min(leastMs, silentMs)',
+        'Number.isFinite(leastMs) ? leastMs : silentMs',
+      ),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I4 sync is switched on while nobody gets in on the master, and its checkpointer is busy',
+    why: 'names that show keep no commit waiting yet',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const n1 = stage.server('n1');
+      stage.run(20_000);
+      const opens = closesItsPort(stage);
+      stage.run(6000);
+      n1.checkpointerBusyUntil = stage.now + 25_000;
+      n1.alterSystem({ userNames: 'ANY 1 (n2, n3)' });
+      n1.reload();
+      stage.host('n1').hint();
+      writesOn(stage, all, 40_000);
+      opens();
+    },
+    without: {
+      rule: 'a degraded master gives its votes up only under a hold that is proven',
+      replacements: one('core/roles/master.js', 'if (m.holdProven ||', 'if (true ||'),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I4 the same, and its worker is started again and claims without one vote',
+    why: 'a hold that shows keeps no commit waiting yet',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const n1 = stage.server('n1');
+      stage.run(20_000);
+      const opens = closesItsPort(stage);
+      stage.cut('n1', 'n3');
+      stage.run(6000);
+      n1.checkpointerBusyUntil = stage.now + 30_000;
+      n1.alterSystem({ userNames: 'ANY 1 (n2, n3)' });
+      n1.reload();
+      stage.until('n1 has the row', () => stage.row('n1').syncWished > 0);
+      stage.at('n1', 'nodes-frozen', () => stage.cluster.world.after(100, () => stage.isolate('n1')));
+      restartWorker(stage);
+      writesOn(stage, all, 40_000);
+      opens();
+    },
+    without: {
+      rule: 'a degraded claim goes on without its votes only under a hold that is proven',
+      replacements: one('core/election/new-epoch.js', "e.cause === 'failover' || e.holdProven", 'true'),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I21 a standby whose files have a mistake is asked to promote, and its worker dies',
+    why: 'nothing tells on that server that it was asked',
+    setting: { nodes: 5, names: '' },
+    play(stage) {
+      const n2 = stage.host('n2');
+      const { world } = stage.cluster;
+      stage.run(20_000);
+      n2.server.filesAreBroken = true;
+      const goesOn = waitsToPromote(n2.server.recovery);
+      stage.at('n2', 'promoting', () => {
+        world.after(20, () => n2.killWorker());
+        world.after(5000, goesOn);
+      });
+      stage.server('n1').crash('kill -9');
+      writesOn(stage, ['n2', 'n3', 'n4', 'n5'], 30_000);
+      n2.server.filesAreBroken = false;
+      if (n2.server.life === 'up') n2.server.reload();
+    },
+    without: {
+      rule: 'no server is promoted whose files have a mistake',
+      replacements: one('core/election/promotion.js', 'if (!answer.readable &&', 'if (false &&'),
+      shows: /^S[13]: /,
+    },
+  },
+];

@@ -1,0 +1,39 @@
+/** What `check` says where the workers cannot be told apart on the voters, or a standby may be counted twice. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { slotFindings } from '../../src/cli/check/check-slots.js';
+import { traceFindings } from '../../src/cli/check/check-traces.js';
+import type { Finding } from '../../src/cli/check/finding.js';
+import { clusterOf, factsOfServer, goodSettings, voterOf } from '../support/cluster-looks.js';
+
+const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };
+const told = (found: readonly Finding[]) =>
+  found.map(({ level, node, text }) => `${level} ${node}: ${text}`).join('\n');
+
+test('names that differ only where application_name cuts them are a problem with sync off', () => {
+  const named = (length: number) => ({
+    nodes: [1, 2].map((seqno) => voterOf(`${'x'.repeat(length)}${seqno}`, seqno)),
+  });
+  const found = (of: object) => told(traceFindings(clusterOf({}, of), []));
+  assert.match(
+    found({ ...off, ...named(40) }),
+    /^problem x+2: its first 40 characters are those of x+1[^\n]*$/,
+  );
+  assert.equal(found({ ...off, ...named(39) }), '');
+  assert.equal(found(named(40)), '');
+});
+
+test('track_activities = off is a warning with sync off', () => {
+  const settings = { ...goodSettings, track_activities: { value: 'off', source: 'configuration file' } };
+  const facts = [factsOfServer('n1'), factsOfServer('n2', { settings })];
+  assert.match(told(traceFindings(clusterOf({}, off), facts)), /^warning n2: track_activities is off[^\n]*$/);
+  assert.deepEqual(traceFindings(clusterOf(), facts), []);
+});
+
+test('a standby without slots is a warning where commits wait for two', () => {
+  const slotless = { n2: { look: { keeperSettings: { manage_slots: 'off' } } } };
+  const found = (syncWished: number) =>
+    told(slotFindings(clusterOf(slotless, { syncWished }), [factsOfServer('n2')]));
+  assert.match(found(2), /^warning n2: manage_slots is off, .* counts twice/);
+  assert.equal(found(1), '');
+});
