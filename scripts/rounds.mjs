@@ -1,4 +1,6 @@
 // Runs compiled test files round by round and counts what passed: used by `npm test` and `npm run faults`.
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { run } from 'node:test';
@@ -55,6 +57,37 @@ export async function round(title, files, { concurrency, environment = {}, timeo
   unsteady.push(
     ...first.filter((one) => failed.includes(one.file) && !isSteady(one)).flatMap(({ lines }) => lines),
   );
+}
+
+/**
+ * Begins a round that needs nothing but processors, beside rounds that wait most of the time. Returns what waits for its end, prints
+ * what it has said and counts it.
+ */
+export function roundAside(title, files, options) {
+  const child = fork(join(root, 'scripts', 'round-aside.mjs'), [JSON.stringify([title, files, options])], {
+    silent: true,
+  });
+  const said = [];
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => said.push(chunk));
+  let theirs = {
+    total: { passed: 0, failed: 1, skipped: 0 },
+    failures: [`  ${title}: ended without a result`],
+  };
+  child.on('message', (message) => {
+    theirs = message;
+  });
+  const ended = once(child, 'close');
+  return async () => {
+    await ended;
+    await new Promise((resolve) => process.stdout.write(Buffer.concat(said), resolve));
+    for (const outcome of Object.keys(total)) total[outcome] += theirs.total[outcome];
+    failures.push(...theirs.failures);
+  };
+}
+
+/** What the rounds of this process have come to. */
+export function tally() {
+  return { total, failures };
 }
 
 function count(outcomes) {

@@ -1,12 +1,12 @@
 // `npm test [-- PATTERN]`: installs what is missing, checks style and types, then runs every test: the quick ones two at a time, those
 // with single servers and patient clusters three at a time, clusters whose times would suffer from neighbours one after the other. On the
-// system's PostgreSQL, and what depends on the version on the oldest and the newest from conda-forge too.
+// system's PostgreSQL, and what depends on the version on the oldest and the newest from conda-forge too. The simulation runs meanwhile.
 import { spawnSync } from 'node:child_process';
 import { basename, join, resolve } from 'node:path';
 import { readArguments } from './arguments.mjs';
 import { keepServersInMemory } from './memory-folder.mjs';
 import { measurePace } from './pace.mjs';
-import { filesIn, finish, minute, round, total } from './rounds.mjs';
+import { filesIn, finish, minute, round, roundAside, total } from './rounds.mjs';
 import {
   bareServer,
   build,
@@ -36,7 +36,7 @@ const dependsOnVersion =
   /(registry-(functions|install|upgrade|rights)|assumptions|look|schema-drift|vote-sessions|five-nodes)\.test\.js$/;
 /** Single servers, in folders and on ports of their own: no times of a cluster are looked at. */
 const isLight =
-  /(registry-.*|assumptions|look|schema-drift|vote-sessions|commands-refused|copy-inside|copy-source)\.test\.js$/;
+  /(registry-.*|assumptions|look|schema-drift|vote-sessions|commands-refused|older-source|copy-inside|copy-source)\.test\.js$/;
 /** Clusters in which little hangs on when things happen: several at a time, with a longer T. In this order, the longest first. */
 const patient =
   `two-nodes rejoin slots planned-work pgbouncer witness clone commands behind-its-back rolling-upgrade
@@ -89,14 +89,16 @@ await round('core, settings, command line', filesIn('unit', pattern), {
   concurrency: 2,
   timeoutMs: 5 * minute,
 });
-await round('a whole cluster in virtual time', filesIn('simulation', pattern), {
-  concurrency: 2,
-  environment: { PGKEEPER_TEST_PART: part },
-  timeoutMs: 15 * minute,
-});
-if (!quick) {
-  keepServersInMemory();
+const simulation = [
+  'a whole cluster in virtual time',
+  filesIn('simulation', pattern),
+  { concurrency: 2, environment: { PGKEEPER_TEST_PART: part }, timeoutMs: 40 * minute },
+];
+if (quick) await round(...simulation);
+else {
   const paceOf = measurePace();
+  const simulationEnds = roundAside(...simulation);
+  keepServersInMemory();
   const servers = given === null ? await foundServers() : [[given, given]];
   for (const [i, [title, folder]] of servers.entries()) {
     const files = filesIn('integration', pattern);
@@ -146,6 +148,7 @@ if (!quick) {
       ...onServers,
     });
   }
+  await simulationEnds();
 }
 if (styleFailed) {
   console.log('\n!! biome found something, see the beginning of this output');
