@@ -50,6 +50,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     role: { kind: 'starting' },
     leads: false,
     namesInDoubt: true,
+    rowInDoubt: true,
     seenMasterEpoch: -1,
     seenMasterAt: Number.NEGATIVE_INFINITY,
     seenByPeerAt: Number.NEGATIVE_INFINITY,

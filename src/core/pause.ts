@@ -4,8 +4,9 @@
  * a pause ends by the hand of a master that holds the lease.
  */
 
-import { ownLink, seenSince, votersOf } from './links.js';
+import { ownLink, votersOf } from './links.js';
 import type { Master, SeenPause } from './master-state.js';
+import { knowsOwnRow } from './own-row.js';
 import { handoverIn, isPauseEstablished, pauseOf } from './plan.js';
 import type { Keeper } from './state.js';
 import { note, send, type Turn } from './turn.js';
@@ -86,7 +87,5 @@ function inDoubt({ now }: Keeper, epoch: number): SeenPause {
 
 /** By a look that began after that write, with the own vote in hand: a commit that outlives its session keeps the vote (P30). */
 function isDoubtOver(k: Keeper, doubtedAt: number | undefined): boolean {
-  const own = ownLink(k);
-  if (doubtedAt === undefined || own.vote === null || own.obsAt <= doubtedAt) return false;
-  return seenSince(own, own.vote.grantedAt);
+  return doubtedAt !== undefined && ownLink(k).obsAt > doubtedAt && knowsOwnRow(k);
 }

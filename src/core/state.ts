@@ -196,6 +196,8 @@ export interface Keeper {
   leads: boolean;
   /** The own server's files may have a hold whose reload got lost, of this worker or the one before. A single walsender may have read it. */
   namesInDoubt: boolean;
+  /** A write of the own server's row, by this worker or the one before, may have been committed without an answer (own-row.ts). */
+  rowInDoubt: boolean;
   /** Epoch whose master this worker has itself seen writable. */
   seenMasterEpoch: number;
   seenMasterAt: number;

@@ -21,6 +21,7 @@ import {
   seenSince,
   votersOf,
 } from './links.js';
+import { ingestOwnRow } from './own-row.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRejoin } from './own-server/rejoin.js';
 import { trackPause } from './pause.js';
@@ -79,6 +80,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   const arrived = ingestLink(k, turn, event);
   if (arrived !== null) {
     ingestVote(k, turn, arrived);
+    ingestOwnRow(k, arrived);
     ingestReport(k, arrived);
     ingestWord(k, arrived);
     ingestHearing(k, arrived);

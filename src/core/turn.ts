@@ -121,6 +121,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
       : 0;
   link.busy = { id, command, sentAt: k.now };
   if (command.kind === 'set-names' && link === k.own) k.namesInDoubt = command.names === holdNames;
+  if (writesRow(command)) k.rowInDoubt = true;
   turn.effects.push({
     kind: 'command',
     voter: link.voter,
@@ -134,6 +135,11 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
         : Math.max(pollDeadlineMs(k.settings), patienceMs),
   });
   return true;
+}
+
+/** Of the registry on the own server. */
+export function writesRow({ kind }: Command): boolean {
+  return kind === 'end-pause' || (kind.startsWith('write-') && kind !== 'write-witness');
 }
 
 /** Uniform in [from, to); xorshift32, so that a run repeats from its seed. */

@@ -162,6 +162,8 @@ export interface Observation {
   readonly workers: readonly WorkerTrace[];
   /** The row of this server's own registry, as replayed; of a witness: the row it was given. */
   readonly registry: Registry | null;
+  /** That row could not be read: it is the one that this worker read there last. */
+  readonly isRemembered?: true;
   /** An operator's session here says that the pause is over although no master can write it. */
   readonly overruled: boolean;
   /** Names of the physical replication slots that WAL can be streamed by. */

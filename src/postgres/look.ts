@@ -60,13 +60,17 @@ async function findSchema(client: pg.Client): Promise<Schema> {
 /**
  * This role lost the right to read the registry (a REVOKE, a restore that brings its grants last), or somebody has locked its table or waits to (a
  * VACUUM FULL behind a pg_dump). A session that failed for it would be a lost vote, and a master that is fenced leaves nobody who could grant that
- * right again, and its lock on every standby: so the master goes on by the row that was read last, which its worker alone changes. A standby is
+ * right again, and its lock on every standby: so the master goes on by the row that was read last, and is told so (own-row.ts). A standby is
  * without a registry: it could not write the row of a new epoch, or not tell which row is its last one.
  */
-function withMemory({ memory }: SessionContext, observation: Observation, isUnreadable: boolean): Answer {
+export function withMemory(
+  { memory }: Pick<SessionContext, 'memory'>,
+  observation: Observation,
+  isUnreadable: boolean,
+): Answer {
   if (!isUnreadable) memory.registry = observation.registry;
-  const registry = isUnreadable && !observation.inRecovery ? memory.registry : observation.registry;
-  return { kind: 'observed', observation: { ...observation, registry } };
+  if (!isUnreadable || observation.inRecovery) return { kind: 'observed', observation };
+  return { kind: 'observed', observation: { ...observation, registry: memory.registry, isRemembered: true } };
 }
 
 /**

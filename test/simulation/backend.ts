@@ -198,6 +198,11 @@ function* write(
   requireRecovery(server, false);
   yield null;
   if (server.row === null) throw new StatementFailure('speaks', 'the registry row is empty');
+  if (server.recovery.registryIsLocked) {
+    yield lockTimeoutMs(context.host.settings.leaseTtlMs);
+    if (basis === null) return { kind: 'busy' };
+    throw new StatementFailure('speaks', 'canceling statement due to lock timeout');
+  }
   const isNotifying = notifies(session);
   yield null;
   const writeNow = () => {

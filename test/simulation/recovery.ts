@@ -28,6 +28,8 @@ export class Recovery {
   missesBranch = false;
   /** Its master has locked node_info exclusively. That lasts until the end of that transaction is replayed, or of recovery (P20). */
   nodeInfoIsLocked = false;
+  /** Somebody waits for an exclusive lock on cluster_state there (a VACUUM FULL behind a pg_dump): nobody reads or writes it. */
+  registryIsLocked = false;
   promoteRequested = false;
   /** The first file of the timeline that it is about to make is there: its number is so much higher. */
   nextFile = 0;

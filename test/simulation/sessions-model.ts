@@ -1,9 +1,10 @@
 /** The kept sessions of one worker over modelled connections: what src/postgres/voter-sessions.ts is in production. */
 import type { Command } from '../../src/core/effects.js';
 import type { Answer } from '../../src/core/events.js';
-import type { LinkFailure } from '../../src/core/types.js';
+import type { LinkFailure, Registry } from '../../src/core/types.js';
 import { fencedStates, pollDeadlineMs, startupPolls } from '../../src/core/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../src/ports.js';
+import { withMemory } from '../../src/postgres/look.js';
 import { answerAtOnce, runCommand } from './backend.js';
 import { StatementFailure } from './committing.js';
 import { targetOf } from './configuration.js';
@@ -121,9 +122,18 @@ class Kept {
     session.running = false;
     session.idleSince = this.#host.world.now;
     session.watchIdle();
-    this.#answer = answer;
+    this.#answer = this.#withMemory(answer);
     this.connection.send(1, this.#answered);
   };
+
+  #withMemory(answer: Answer | null): Answer | null {
+    if (answer?.kind !== 'observed') return answer;
+    const memory = this.#model.memoryOf(this.voter);
+    if (this.server.recovery.registryIsLocked)
+      return withMemory({ memory }, { ...answer.observation, registry: null }, true);
+    memory.registry = answer.observation.registry;
+    return answer;
+  }
 
   /** Null when the statement failed: the worker ends that session. */
   #next(
@@ -159,6 +169,7 @@ export class SessionsModel implements VoterSessions {
   readonly #host: Host;
   readonly emit: Emit;
   readonly #kept = new Map<string, Kept>();
+  readonly #memories = new Map<string, { registry: Registry | null }>();
 
   constructor(host: Host, emit: Emit) {
     this.#host = host;
@@ -167,6 +178,13 @@ export class SessionsModel implements VoterSessions {
 
   /** Shown by every session from its next look on; a witness does not tell it. */
   fenced = false;
+
+  /** The row that was read last on that voter. */
+  memoryOf(voter: string): { registry: Registry | null } {
+    const memory = this.#memories.get(voter) ?? { registry: null };
+    this.#memories.set(voter, memory);
+    return memory;
+  }
 
   setState(state: string): void {
     this.fenced = fencedStates.includes(state);

@@ -18,6 +18,7 @@ import {
   votersOf,
 } from '../links.js';
 import type { Master } from '../master-state.js';
+import { knowsOwnRow } from '../own-row.js';
 import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
 import { endPause, goesOnPaused, isLeftAlone } from '../pause.js';
 import { isInMaintenance } from '../plan.js';
@@ -98,7 +99,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   if (m.lapsedAt !== null || leftOver === null) return;
   if (own.obs === null || !seenSince(own, m.since)) return;
   // A commit of this worker can outlive its session, and with it that session's vote: until the own vote is had again what is read here may be old.
-  if (votersOf(k).length > 1 && !seenSince(own, own.vote?.grantedAt ?? Number.POSITIVE_INFINITY)) return;
+  if (votersOf(k).length > 1 && !knowsOwnRow(k)) return;
   if (own.obs.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
   endPause(k, turn);
   watchArchiveReaders(k, turn, 250);

@@ -33,11 +33,7 @@ export const lateCommits: readonly Scenario[] = [
     },
     without: {
       rule: 'a master changes nothing before it has its own vote again',
-      replacements: one(
-        'core/roles/master.js',
-        'if (votersOf(k).length > 1 && !seenSince(own, own.vote',
-        'if (false && !seenSince(own, own.vote',
-      ),
+      replacements: one('core/roles/master.js', 'if (votersOf(k).length > 1 && !knowsOwnRow(k)', 'if (false'),
       shows: /^S[24]: /,
     },
   },

@@ -26,6 +26,7 @@ import { outlivedPromises } from './outlived.js';
 import { ownWord } from './own-word.js';
 import { passedOver } from './passed-over.js';
 import { pauses } from './pauses.js';
+import { remembered } from './remembered.js';
 import { removed } from './removed.js';
 import { restarts } from './restarts.js';
 import { rights } from './rights.js';
@@ -86,6 +87,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'switched-off': switchedOff,
   'last-row': lastRow,
   unproven,
+  remembered,
 };
 
 export function playNamed(text: string): Scenario {
