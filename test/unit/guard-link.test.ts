@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { GuardLink } from '../../src/process/guard/guard-link.js';
-import { guardMeeting } from '../../src/process/guard/guard-protocol.js';
+import { decodeOrder, guardMeeting } from '../../src/process/guard/guard-protocol.js';
 import { until } from '../../src/testbed/until.js';
 
 const skip = process.platform !== 'linux';
@@ -71,7 +71,8 @@ test(
         rmSync(join(folder, 'pgkeeper.guard'));
         link.tell(endLater());
         await until('another one has the order', () => orders().length === 1);
-        assert.match(orders()[0] ?? '', /end-at/);
+        const first = decodeOrder(orders()[0] ?? '', guardMeeting(folder).secret);
+        assert.equal(first?.kind, 'end-at', 'it knows the word of the new directory alone');
         assert.equal(said.length, 1, 'the next worker would not find the early one, which must not be armed');
       } finally {
         early.close();

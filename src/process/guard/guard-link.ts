@@ -118,7 +118,11 @@ export class GuardLink implements Guard {
     }
   }
 
+  /** The guard that is started takes orders by the word that is in the data directory now. */
   #begin(order: GuardOrder): void {
+    const meeting = this.#meeting();
+    if (meeting === null) return;
+    this.#secret = meeting.secret;
     this.#start(order);
     this.#timer = setTimeout(() => this.#connect(), retryMs);
   }
