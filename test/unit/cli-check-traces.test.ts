@@ -1,6 +1,7 @@
-/** What `check` says where the workers cannot be told apart on the voters, or a standby may be counted twice. */
+/** What `check` says where the workers cannot be told apart on the voters, a standby may be counted twice, or commits cannot be held. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { commitFindings } from '../../src/cli/check/check-commits.js';
 import { slotFindings } from '../../src/cli/check/check-slots.js';
 import { traceFindings } from '../../src/cli/check/check-traces.js';
 import type { Finding } from '../../src/cli/check/finding.js';
@@ -36,4 +37,13 @@ test('a standby without slots is a warning where commits wait for two', () => {
     told(slotFindings(clusterOf(slotless, { syncWished }), [factsOfServer('n2')]));
   assert.match(found(2), /^warning n2: manage_slots is off, .* counts twice/);
   assert.equal(found(1), '');
+});
+
+test('commits that no hold stops are a warning with sync off', () => {
+  const found = (value: string) => {
+    const settings = { ...goodSettings, synchronous_commit: { value, source: 'configuration file' } };
+    return told(commitFindings(factsOfServer('n1', { settings, syncWish: '' })));
+  };
+  assert.match(found('off'), /^warning n1: synchronous_commit is off: no worker can hold/);
+  assert.equal(found('on'), '');
 });
