@@ -1,6 +1,7 @@
 /** Who goes first in an election, who is ahead of whom, and whether acknowledged commits could be missing. Pure values. */
 
 import { formatLsn, type Lsn } from './lsn.js';
+import { hasOwnWal } from './own-wal.js';
 import { isHandedTo, isInMaintenance, priorityOf } from './plan.js';
 import { compareRegistry, type Observation, type Promotion, type Registry, type Voter } from './types.js';
 import { made, type Origin, originOf, toldOrigins } from './votes/ballot.js';
@@ -154,7 +155,7 @@ export function isRowless(obs: Observation): boolean {
  * section 7).
  */
 export function isOtherHistory(obs: Observation, target: Observation): boolean {
-  if (obs.timeline > target.timeline) return true;
+  if (obs.timeline > target.timeline || hasOwnWal(obs, target)) return true;
   if (obs.registry === null || target.registry === null) return false;
   const { promotions, promotionId } = target.registry;
   const told = promotions.find((promotion) => promotion.timeline === obs.timeline);

@@ -168,6 +168,8 @@ export class OwnServerModel implements OwnServer {
           return;
         }
         const physical = commonEnd(server.branch, server.end, upstream.branch, upstream.end);
+        if (believed > physical && server.recovery.hasOwnWal)
+          return copy('fresh copy, since pg_rewind failed');
         if (believed > physical) {
           server.around.watcher.merged(
             server,

@@ -30,6 +30,8 @@ export class Recovery {
   nodeInfoIsLocked = false;
   /** Somebody waits for an exclusive lock on cluster_state there (a VACUUM FULL behind a pg_dump): nobody reads or writes it. */
   registryIsLocked = false;
+  /** It has written WAL of its own: pg_rewind finds no record where a later timeline has branched off. */
+  hasOwnWal = false;
   promoteRequested = false;
   /** The first file of the timeline that it is about to make is there: its number is so much higher. */
   nextFile = 0;

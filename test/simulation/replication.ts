@@ -13,6 +13,8 @@ import { releaseBy } from './sync-replication.js';
 import { type Branch, endOfTimeline, holds } from './wal.js';
 
 const timeoutMs = 60_000;
+/** Of one file of WAL: a stream is asked for from the beginning of one. */
+export const fileBytes = 16 * 1024 * 1024;
 
 export class WalReceiver {
   readonly standby: Server;
@@ -161,6 +163,8 @@ function refuseStart(standby: Server, upstream: Server): string | null {
   const ours = standby.branch.tli;
   if (standby.end < upstream.recovery.walFrom) return 'requested WAL segment has already been removed';
   if (theirs < ours) return `highest timeline ${theirs} of the primary is behind recovery timeline ${ours}`;
+  if (theirs === ours && standby.end > upstream.end + fileBytes)
+    return 'requested starting point is ahead of the WAL flush position';
   if (theirs > ours) {
     const end = endOfTimeline(upstream.branch, upstream.end, ours);
     if (end === null) return `timeline ${ours} is not in this server's history`;

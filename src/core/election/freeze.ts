@@ -6,6 +6,7 @@
 import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { formatLsn } from '../lsn.js';
+import { hasOwnWal } from '../own-wal.js';
 import { forbidsPromotion } from '../plan.js';
 import {
   compareWal,
@@ -285,6 +286,7 @@ export function nodeAhead(k: Keeper, e: Election): Link | null {
     // A writable server moves on: only what it flushed after the other's answer can be compared.
     if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt) continue;
     if (leadsNowhere(k, link.obs)) continue;
+    if (hasOwnWal(ours, link.obs)) return link;
     // Who streams from a master of before lets the commits go that wait there.
     if (e.cause === 'failover' && !link.obs.inRecovery && !isRowless(link.obs)) continue;
     const end = logEndOf(link.obs);

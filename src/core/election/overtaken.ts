@@ -1,5 +1,6 @@
 /** Promotions that never got their row, as the master of before meets them. */
 import { linkOf, ownLink, seenSince, votersOf } from '../links.js';
+import { hasOwnWal } from '../own-wal.js';
 import { hasNewerQuorums, isLostPromotion, isRowless, isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { compareRegistry, type Observation, type Registry } from '../types.js';
@@ -40,7 +41,9 @@ function isOnNoMajority(k: Keeper, row: Registry): boolean {
 /** A branch that nobody has to wait for, catch up with or spare, though it may look longer than this node's log. */
 export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
   const ours = ownLink(k).obs;
-  return (ours !== null && isLostPromotion(theirs, ours)) || isOvertaken(k, theirs);
+  return (
+    ours !== null && (isLostPromotion(theirs, ours) || hasOwnWal(theirs, ours) || isOvertaken(k, theirs))
+  );
 }
 
 /** Its branch is passed by, but not the row from before that branch: it may be established, and that node the only one of this majority to have it. */

@@ -5,6 +5,7 @@
 
 import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince } from '../links.js';
+import { hasOwnWal } from '../own-wal.js';
 import { isSettled } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
 import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
@@ -66,12 +67,15 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
 
 /**
  * All first: one that is pointed already passes on what it gets to those that still follow it. And nobody while one of them has an
- * unfinished promotion that this node lacks: who gets what was written here after that had branched off can never follow it.
+ * unfinished promotion that this node lacks: who gets what was written here after that had branched off can never follow it. Nor where this
+ * node has WAL of its own: that would be written over theirs.
  */
 export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Voter[]): boolean {
   if (wouldAcknowledge(k, e)) return false;
   const seen = others.map(({ name }) => linkOf(k, name)?.obs);
   if (seen.some((obs) => obs && isUnfinishedAhead(k, obs))) return false;
+  const ours = ownLink(k).obs;
+  if (seen.some((obs) => obs && ours && hasOwnWal(ours, obs))) return false;
   const allStopped = others.every(({ name }) => {
     const obs = linkOf(k, name)?.obs;
     return !obs?.inRecovery || e.sent.has(name) || !mustStopFirst(obs, e.epoch);

@@ -23,6 +23,7 @@ import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
 import { otherRows } from './other-rows.js';
 import { outlivedPromises } from './outlived.js';
+import { ownWal } from './own-wal.js';
 import { ownWord } from './own-word.js';
 import { passedOver } from './passed-over.js';
 import { pauses } from './pauses.js';
@@ -88,6 +89,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'last-row': lastRow,
   unproven,
   remembered,
+  'own-wal': ownWal,
 };
 
 export function playNamed(text: string): Scenario {
