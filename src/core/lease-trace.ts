@@ -27,6 +27,7 @@ const closeLooks = 0.6;
 export function noteWorkers(k: Keeper, link: Link, now: Observation, askedAt: number): void {
   const before = link.obs;
   if (isLongAgo(k, link) || wasSetForward(k, link, now)) link.missedUntil = k.now;
+  if (now.ballot !== before?.ballot) link.ballotAt = k.now;
   for (const { name, silentMs } of now.workers) seeWorker(k, name, askedAt - Math.max(0, silentMs));
   for (const { name } of before?.workers ?? [])
     if (!now.workers.some((worker) => worker.name === name)) seeWorker(k, name, k.now);
@@ -71,10 +72,11 @@ function lastSaidAt({ workers }: Observation, worker: string, askedAt: number): 
   return askedAt - Math.max(0, leastMs);
 }
 
-/** The newest row counts. By one that names another master that node was master before this worker heard of it. */
+/** The newest row counts. The master of a newer epoch has had a lease, maybe until now, and maybe by sessions that no look has met. */
 export function adopt(k: Keeper, registry: Registry): void {
   if (k.registry !== null && compareRegistry(registry, k.registry) <= 0) return;
   const isOther = k.registry !== null && k.registry.master !== registry.master;
+  if (k.registry !== null && registry.epoch > k.registry.epoch) k.seenByPeerAt = k.now;
   k.registry = registry;
   if (isOther) followNewMaster(k, registry.master);
 }
@@ -82,7 +84,6 @@ export function adopt(k: Keeper, registry: Registry): void {
 /** What its worker said on the voters until now was noted as that of a standby. */
 function followNewMaster(k: Keeper, master: string | null): void {
   if (master === null || master === k.settings.name) return;
-  k.seenByPeerAt = Math.max(k.seenByPeerAt, workerSeenAt(k, master));
   for (const link of k.links.values()) {
     if (link.obs === null || link.voter === master) continue;
     const saidAt = lastSaidAt(link.obs, master, link.obsAt);

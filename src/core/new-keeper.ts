@@ -25,6 +25,7 @@ export function newLink(voter: string, now: number): Link {
     releasing: false,
     lastHeldAt: Number.NEGATIVE_INFINITY,
     foughtFor: 0,
+    ballotAt: Number.NEGATIVE_INFINITY,
     refusedAt: Number.NEGATIVE_INFINITY,
     obs: null,
     obsAt: Number.NEGATIVE_INFINITY,

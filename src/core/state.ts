@@ -62,6 +62,8 @@ export interface Link {
   lastHeldAt: number;
   /** The ballot that this worker wrote there last, as the answer says; 0 = none. */
   foughtFor: number;
+  /** When the ballot that it shows was first seen there. */
+  ballotAt: number;
   /** The last try was refused, and when. */
   refusedAt: number;
   obs: Observation | null;

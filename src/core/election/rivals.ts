@@ -13,6 +13,7 @@ import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
 import { heldVoters, isGivenUpBy, missedUntil } from '../votes/lease.js';
+import { isPointedAt } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
 
@@ -96,14 +97,24 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
   });
 }
 
+/** A whole election fits between two looks. Its ballot tells that it was, and whose where it points a node at the candidate. */
+function foughtAt(k: Keeper, rival: Voter): number {
+  const mayBeIts = foughtOver(k).filter(
+    ({ obs }) =>
+      obs !== null && (isPointedAt(obs, rival) || !votersOf(k).some((one) => isPointedAt(obs, one))),
+  );
+  return Math.max(...mayBeIts.map(({ ballotAt }) => ballotAt));
+}
+
 function rivalsEndAt(k: Keeper, e: Election): number {
   const never = Number.NEGATIVE_INFINITY;
   if (foughtOver(k).length === 0) return never;
   const votes = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote ?? null);
   const granted = Math.max(...votes.map((vote) => (vote === null ? never : vote.grantedAt + vote.ttlMs)));
-  const ends = rivals(k, e).map(({ name }) => {
+  const ends = rivals(k, e).map((rival) => {
+    const { name } = rival;
     const seenAt = Math.max(linkOf(k, name)?.lastAlive ?? never, workerSeenAt(k, name), missedUntil(k));
-    return seenAt + failoverTimeMs(k.settings);
+    return Math.max(seenAt, foughtAt(k, rival)) + failoverTimeMs(k.settings);
   });
   return ends.reduce((latest, end) => Math.max(latest, Math.min(granted, end)), never);
 }

@@ -1,4 +1,5 @@
 /** With sync off a former master is known to have given up its lease, or its lease is waited for (I21): who may pass for the first. */
+import { ballotIsNoSign } from './between-looks.js';
 import { expectDead, resetVotes, takesNobody } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -158,6 +159,7 @@ export const givenUp: readonly Scenario[] = [
       replacements: [
         ...one('core/election/rivals.js', 'workerSeenAt(k, name)', 'never'),
         ...silenceIsSilence,
+        ...ballotIsNoSign,
       ],
       shows: /^S[13]: |n2 is dead/,
     },

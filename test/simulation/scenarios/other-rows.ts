@@ -1,5 +1,6 @@
 /** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21 to I23, I29). */
 import { withPause } from '../planned-work-model.js';
+import { ballotIsNoSign } from './between-looks.js';
 import {
   changeNodes,
   removeNode,
@@ -163,11 +164,15 @@ export const otherRows: readonly Scenario[] = [
     },
     without: {
       rule: 'who is registered by the row beside a ballot may be a rival',
-      replacements: one(
-        'core/election/rivals.js',
-        '[...everybody(obs?.registry ?? null).values()]',
-        'obs?.registry?.voters ?? []',
-      ),
+      // A ballot that points at no voter may be of n1, which would be waited for in its place.
+      replacements: [
+        ...one(
+          'core/election/rivals.js',
+          '[...everybody(obs?.registry ?? null).values()]',
+          'obs?.registry?.voters ?? []',
+        ),
+        ...ballotIsNoSign,
+      ],
       shows: /S1/,
     },
   },

@@ -2,6 +2,7 @@
 import { archives } from './archives.js';
 import { askedToPromote } from './asked-to-promote.js';
 import { ballots } from './ballots.js';
+import { betweenLooks } from './between-looks.js';
 import { byHand } from './by-hand.js';
 import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
@@ -90,6 +91,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   unproven,
   remembered,
   'own-wal': ownWal,
+  'between-looks': betweenLooks,
 };
 
 export function playNamed(text: string): Scenario {

@@ -1,4 +1,5 @@
 /** With sync off a master that was not seen for long may have been at work all the same: who cannot look sees nothing (I21). */
+import { ballotIsNoSign } from './between-looks.js';
 import { expectDead, resetVotes, seemsDead, takesNobody } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import { stopsStreaming } from './streams.js';
@@ -64,7 +65,8 @@ export const unseen: readonly Scenario[] = [
     },
     without: {
       rule: 'what was said on a voter while a worker could not look there is no silence',
-      replacements: silenceIsSilence,
+      // The ballot of that one is new here, too: that alone would be enough.
+      replacements: [...silenceIsSilence, ...ballotIsNoSign],
       shows: /^S[13]: |n2 is dead/,
     },
   },
@@ -201,7 +203,10 @@ export const unseen: readonly Scenario[] = [
     },
     without: {
       rule: 'what the worker of a new master said before its row was known counts as a sight of it',
-      replacements: one('core/lease-trace.js', 'if (isOther)', 'if (false)'),
+      replacements: [
+        ...one('core/lease-trace.js', 'if (isOther)', 'if (false)'),
+        ...one('core/lease-trace.js', 'k.seenByPeerAt = k.now;', ';'),
+      ],
       shows: /^S[13]: |is dead/,
     },
   },
