@@ -56,7 +56,7 @@ function fence(path: string): void {
 
 function whyUntouched(path: string): string | null {
   const runs = serverProcesses(path).length > 0;
-  // Half rewound data have the other server's files, and for a while no standby.signal: they would come up as a second master.
+  // Half rewound data have the other server's files, and may have no standby.signal (rewind.ts): they would come up as a second master.
   if (!runs && readUnfinished(path) !== null) return null;
   const boot = keptInBoot(path);
   if (boot === 'none') return 'no worker keeps this server';

@@ -52,7 +52,8 @@ export function createFile(path: string): void {
 export async function tryToCreateFile(path: string, boundMs: number): Promise<void> {
   const created = async () => {
     const owner = await stat(dirname(path));
-    const file = await open(path, 'a', 0o600);
+    // What is there may be a pipe (rewind.ts), and opening that would never end.
+    const file = await open(path, 'ax', 0o600);
     try {
       if (process.getuid?.() === 0) await file.chown(owner.uid, owner.gid);
     } finally {

@@ -2,7 +2,7 @@
  * One PostgreSQL server as processes and files: what became of it, its certain end, start, stop, the mark that lets it
  * come back only as a standby that follows nobody, rewind and copy. No decision is taken here.
  */
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { LostWal } from '../core/events.js';
 import { fencedConninfo } from '../core/watch/following.js';
@@ -103,7 +103,9 @@ class LocalServerControl implements ServerControl {
   }
 
   forbidWritableStart(): void {
-    if (!existsSync(this.#standbySignal)) replaceFile(this.#standbySignal, '');
+    // A rewind that was broken off has left a pipe there.
+    const isThere = statSync(this.#standbySignal, { throwIfNoEntry: false })?.isFile() === true;
+    if (!isThere) replaceFile(this.#standbySignal, '');
   }
 
   hinderWritableStart(): Promise<void> {

@@ -2,7 +2,7 @@
  * pg_rewind: what it needs, told before it changes anything; the mark that stands while it changes data; the server's own
  * configuration kept through it.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../core/error-text.js';
 import { formatLsn, parseLsn } from '../../core/lsn.js';
@@ -57,16 +57,33 @@ export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
     since: new Date().toISOString(),
   });
   replaceLinks(dataDirectory, kept);
-  const outcome = checkWal(dataDirectory, archive, await run(request, archive));
-  // pg_rewind removes it first and writes it last.
-  if (!existsSync(join(dataDirectory, 'standby.signal')))
-    replaceFile(join(dataDirectory, 'standby.signal'), '');
+  const signal = join(dataDirectory, 'standby.signal');
+  // -R writes it anew at the very end, and would wait for ever at a pipe.
+  const options = (await makePipe(signal)) ? [] : ['-R'];
+  const ran = await run(request, [...options, ...restoreOption(dataDirectory, archive)]);
+  const outcome = checkWal(dataDirectory, archive, ran);
+  replaceFile(signal, '');
   restoreConfiguration(dataDirectory, kept);
   forgetAside(dataDirectory);
   // What broke off before its first change has left whole data: they may be the only ones of their kind.
   if (outcome.kind !== 'failed' || !outcome.changed) clearUnfinished(dataDirectory);
   if (outcome.kind === 'failed' && !outcome.changed && outcome.passes) throw new Error(outcome.reason);
   return outcome;
+}
+
+const pipeBoundMs = 10_000;
+
+/**
+ * pg_rewind removes standby.signal like every file that its source has not. A host that boots then has a second master, with the names of the
+ * first: empty ones, where that is degraded. A named pipe is left alone by pg_rewind, and a signal for PostgreSQL. False where there can be none.
+ */
+async function makePipe(path: string): Promise<boolean> {
+  const temporary = `${path}.pgkeeper`;
+  rmSync(temporary, { force: true });
+  const options = { deadlineMs: pipeBoundMs, asOwnerOf: dirname(path) };
+  const { ok } = await runProgram('mkfifo', ['-m', '600', temporary], options);
+  if (ok) renameSync(temporary, path);
+  return ok;
 }
 
 /** For the search where the histories part, until the first change: a restore_command may hang in it. The source is watched all the while. */
@@ -85,27 +102,19 @@ type Ran =
 /** libpq's words for it, in pg_rewind's output. */
 const lostSource = /connection to server .* failed|server closed the connection|terminating connection/;
 
-function run(request: RewindRequest, archive: Archive | null): Promise<Ran> {
+function run(request: RewindRequest, options: readonly string[]): Promise<Ran> {
   const { source, dataDirectory } = request;
-  return withProgramAccess(source, dataDirectory, (access) => runWith(request, archive, access)).catch(
+  return withProgramAccess(source, dataDirectory, (access) => runWith(request, options, access)).catch(
     (error: unknown) => ({ kind: 'failed', reason: messageOf(error), changed: false, passes: true }),
   );
 }
 
 async function runWith(
   { source, dataDirectory, program }: RewindRequest,
-  archive: Archive | null,
+  options: readonly string[],
   access: ProgramAccess,
 ): Promise<Ran> {
-  // -R: never without standby.signal, also when this program dies right after.
-  const args = [
-    '-R',
-    '--progress',
-    '-D',
-    dataDirectory,
-    `--source-server=${access.conninfo}`,
-    ...restoreOption(dataDirectory, archive),
-  ];
+  const args = ['--progress', '-D', dataDirectory, `--source-server=${access.conninfo}`, ...options];
   let changed = false;
   let all = '';
   const search = new AbortController();
