@@ -1,9 +1,11 @@
 /** A host loses power while its server is rewound, and boots without `fence-after-boot`. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { replaceFile } from '../../src/process/configuration-change.js';
 import { rewindTo } from '../../src/process/copy/rewind.js';
+import { runProgram } from '../../src/process/run-command.js';
 import { installation, RegistryServers } from '../support/registry-servers.js';
 
 const servers = new RegistryServers();
@@ -19,16 +21,25 @@ test('at no moment of a rewind could the server start as a master', async () => 
   await old.query('create table only_here ()');
   await old.stop();
   const { dataDirectory } = old;
+  const signal = join(dataDirectory, 'standby.signal');
+  replaceFile(signal, '');
   const seen = new Set<boolean>();
-  const looks = setInterval(() => {
-    // From here on the data are whole enough for a start.
-    if (existsSync(join(dataDirectory, 'backup_label')))
-      seen.add(existsSync(join(dataDirectory, 'standby.signal')));
-  }, 1);
+  const looks = setInterval(() => seen.add(existsSync(signal)), 1);
   const program = join(installation.binDirectory, 'pg_rewind');
   const outcome = await rewindTo({ source: next.conninfo(), dataDirectory, program }).finally(() =>
     clearInterval(looks),
   );
   assert.equal(outcome.kind, 'rewound');
-  assert.ok(!seen.has(false), 'standby.signal is there all the while');
+  assert.deepEqual([...seen], [true], 'standby.signal is there all the while');
+  assert.ok(statSync(signal).isFile());
+});
+
+test('a server takes the pipe that a rewind has left for its signal', async () => {
+  // A rewound one may need a stream before it takes connections.
+  const server = servers.get('n2');
+  await server.stop();
+  const signal = join(server.dataDirectory, 'standby.signal');
+  await runProgram('mkfifo', [signal], { deadlineMs: 10_000, asOwnerOf: server.dataDirectory });
+  await server.start();
+  assert.deepEqual(await server.query('select pg_is_in_recovery() as standby'), [{ standby: true }]);
 });
