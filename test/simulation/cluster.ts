@@ -180,7 +180,11 @@ export class Cluster implements Surroundings {
       voters: [...nodes.slice(0, voterCount), ...witnesses],
       nodes: [...nodes.slice(0, voterCount), ...witnesses],
     };
-    this.hosts[0]?.server.writeRow(shapedRow(row));
+    const registry = shapedRow(row);
+    this.hosts[0]?.server.writeRow(registry);
+    // No witness becomes a voter before it has the row (I23).
+    for (const [i, { identity }] of witnesses.entries())
+      this.witnesses[i]?.kept.set(identity?.token ?? '', { registry, ballot: 0 });
     for (const host of this.hosts) {
       this.world.after(this.world.random.between(0, 2000), () => host.startWorker());
     }

@@ -24,7 +24,7 @@ import { isServed } from '../sync/established.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../types.js';
 import { heldVoters, isForced, neededVotes } from '../votes/lease.js';
-import { ballotWitnesses, isPromiseSeen, rowInForce, witnessAhead } from '../votes/witness.js';
+import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../votes/witness.js';
 import { standsAside } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {
@@ -186,7 +186,8 @@ function wasLeftBehind(k: Keeper, turn: Turn, e: Election, registry: Registry, o
 function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): boolean {
   const behind = heldVoters(k).filter((voter) => {
     if (voter.name === k.settings.name) return true;
-    if (voter.kind === 'witness') return e.balloted.has(voter.name);
+    if (voter.kind === 'witness')
+      return e.balloted.has(voter.name) && (e.lossAccepted || remembers(k, voter));
     const link = linkOf(k, voter.name);
     if (!link?.obs || hidesNewerRow(k, link.obs)) return false;
     if (e.balloted.has(voter.name) && isComparable(link.obs, ours)) return true;

@@ -25,6 +25,14 @@ export function keepsRow(k: Keeper, voter: Voter, row: Registry): boolean {
   return voter.kind === 'witness' && kept?.epoch === row.epoch && compareRegistry(kept, row) >= 0;
 }
 
+/**
+ * It had a row when it became a voter. Without one it has forgotten: people delete it when that witness is replaced, and a node that was away
+ * meanwhile has nothing else to learn that from.
+ */
+export function remembers(k: Keeper, { name }: Voter): boolean {
+  return (linkOf(k, name)?.obs?.registry ?? null) !== null;
+}
+
 /** Witnesses in force that keep this row. */
 export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
   return votersOf(k).filter((voter) => keepsRow(k, voter, row));

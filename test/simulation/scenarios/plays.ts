@@ -8,6 +8,7 @@ import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
 import { edits } from './edits.js';
+import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
@@ -92,6 +93,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   remembered,
   'own-wal': ownWal,
   'between-looks': betweenLooks,
+  'former-witness': formerWitness,
 };
 
 export function playNamed(text: string): Scenario {

@@ -7,12 +7,12 @@ import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { type Commit, stallDisk } from './streams.js';
 
-/** Its standby was promoted: no lock, an old birth, another timeline, and the last row had not arrived there. */
-function failsOver(stage: Stage, name: string): void {
+/** Its standby was promoted: no lock, an old birth, another timeline, and the rows that had `arrived` there. */
+function failsOver(stage: Stage, name: string, arrived = [...stage.server(name).kept]): void {
   const server = stage.server(name);
   server.crash('its standby takes over');
   server.branch = stage.cluster.newBranch(server.branch.tli + 1, server.branch, server.end, name);
-  server.kept.clear();
+  for (const [token, row] of arrived) server.kept.set(token, row);
   startWitness(server);
   stage.until(`the new ${name} is up`, () => server.life === 'up');
   server.bornAt -= 3_600_000;
@@ -74,6 +74,7 @@ export const witnesses: readonly Scenario[] = [
     why: 'the other node finds a majority that still reads "on"',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
+      const arrived = [...stage.server('w1').kept];
       stage.host('n2').stopWorker();
       stage.server('n2').stop(() => undefined);
       stage.untilDecision('n1', 'went-async');
@@ -81,7 +82,7 @@ export const witnesses: readonly Scenario[] = [
       const commit = stage.writeThrough('n1');
       stage.expectOn(commit, ['n1']);
       stage.powerOff('n1');
-      failsOver(stage, 'w1');
+      failsOver(stage, 'w1', arrived);
       stage.server('n2').start();
       stage.host('n2').startWorker();
       stage.neverMaster(['n2'], 70_000);
