@@ -10,11 +10,12 @@ import { refused } from './clone-target.js';
 const countsSql = `
 select c.master as name, n.conninfo, c.master = $1 as is_master
 from pgkeeper.cluster_state c left join pgkeeper.node_info n on n.name = c.master
-where c.master = $1 or $1 = any(c.sync_members)`;
+where (c.nodes || c.voters) @> jsonb_build_array(jsonb_build_object('name', $1::text))`;
 
 /**
- * The last master, and the nodes that acknowledge its commits, count by their names as having all of them. A standby that is copied may not;
- * with the master gone the copy would be elected, and those commits be lost without anybody having accepted that. Null = nothing against it.
+ * A node counts by its name as having what it has confirmed: commits, and the rows that say who has them. A standby that is copied may lack both,
+ * and its own row does not tell; with the master gone the two would elect one of them, and commits be lost without anybody having accepted that.
+ * Null = nothing against it.
  */
 export async function falseNameProblem(standby: pg.Client, name: string): Promise<CommandFailure | null> {
   const found = await standby
@@ -23,7 +24,7 @@ export async function falseNameProblem(standby: pg.Client, name: string): Promis
   const master = found?.rows[0];
   // No registry, or one that this role may not read.
   if (master === undefined || (master.conninfo !== null && (await takesWrites(master.conninfo)))) return null;
-  const what = master.is_master ? 'was the last master' : `has commits of the last master, ${master.name}`;
+  const what = master.is_master ? 'was the last master' : 'is a node';
   return refused(
     `${name} ${what}, and there is no master now: a copy of a standby may lack what ${name} had`,
     [
