@@ -133,11 +133,16 @@ function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean
   return false;
 }
 
-/** Sync is wished by the row in force, by the files of this server, which the new epoch's row will go by, or by a row that lags. */
+/**
+ * Sync is wished by the newest row, by a row that lags, or by the files of this server. Whether these name a node is asked of the row in force, too: the
+ * new epoch's row goes by that one, and the newest may be on no majority.
+ */
 export function willSync(k: Keeper, e: Election): boolean {
   const { registry } = k;
   if (registry === null) return false;
-  return registry.syncWished > 0 || syncOfNewEpoch(k, e, registry).wished > 0 || lagsWithSync(k, e);
+  const basis = rowInForce(k, ownLink(k).obs?.registry ?? registry);
+  const isWished = [registry, basis].some((row) => syncOfNewEpoch(k, e, row).wished > 0);
+  return registry.syncWished > 0 || isWished || lagsWithSync(k, e);
 }
 
 /** The row that ended sync may be on no majority. Who is elected next by the one before waits for no rival (rivals.ts). */

@@ -12,6 +12,7 @@ import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
+import { hearsay } from './hearsay.js';
 import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
 import { liveness } from './liveness.js';
@@ -94,6 +95,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'own-wal': ownWal,
   'between-looks': betweenLooks,
   'former-witness': formerWitness,
+  hearsay,
 };
 
 export function playNamed(text: string): Scenario {
