@@ -35,27 +35,43 @@ export async function tryVote(session: SessionContext, knownMs: number): Promise
   );
   // The usual answer of an election, some hundred times a second: nothing to look at, and nothing to give back.
   if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, workers: [] };
-  const { rows: facts } = await client.query<{ holders: number; age: string; workers: string[] | null }>(
-    `with ${activitySql}
-    select (select count(*)::int from pg_locks l, pg_control_system() c
-        where l.locktype = 'advisory' and l.granted and l.objsubid = 1
-          and (l.classid::bigint << 32) | l.objid::bigint = coalesce($1::bigint, c.system_identifier)) as holders,
-      extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000 as age,
-      (select array_agg(w.name) from pg_stat_activity a, substring(a.application_name from $2) as w(name)
-        where w.name is not null and pg_get_userbyid(a.usesysid) = current_user and octet_length(a.application_name) < 63
-          and a.state_change between clock_timestamp() - $3 * interval '1 ms' and clock_timestamp()
-          and a.backend_start <= clock_timestamp() - $4 * interval '1 ms') as workers`,
-    [key, `^${prefix}(.*)$`, Math.round(recentlyUsedMs(ttlMs)), Math.round(knownMs)],
-  );
-  const granted = facts[0]?.holders === 1 && (witness !== null || (await isInForce(session)));
+  const values = [key, `^${prefix}(.*)$`, Math.round(recentlyUsedMs(ttlMs)), Math.round(knownMs)];
+  const facts = await factsOfVote(session, values);
+  const granted = facts?.holders === 1 && (witness !== null || (await isInForce(session)));
   if (!granted) await giveBack(session);
-  return {
-    kind: 'vote',
-    ttlMs,
-    granted,
-    birthAgeMs: Number(facts[0]?.age ?? 0),
-    workers: facts[0]?.workers ?? [],
-  };
+  const workers = (facts?.sessions ?? []).filter(({ lives }) => lives).map(({ name }) => name);
+  return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), workers };
+}
+
+interface Facts {
+  readonly holders: number;
+  readonly age: string;
+  /** Of workers: old ones that were used just now. */
+  readonly sessions: readonly { readonly name: string; readonly lives: boolean }[] | null;
+}
+
+const factsSql = `with ${activitySql}
+  select (select count(*)::int from pg_locks l, pg_control_system() c
+      where l.locktype = 'advisory' and l.granted and l.objsubid = 1
+        and (l.classid::bigint << 32) | l.objid::bigint = coalesce($1::bigint, c.system_identifier)) as holders,
+    extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000 as age,
+    (select json_agg(json_build_object('name', w.name, 'lives', (a.wait_event = 'ClientRead' or a.state = 'active') is true))
+      from pg_stat_activity a, substring(a.application_name from $2) as w(name)
+      where w.name is not null and pg_get_userbyid(a.usesysid) = current_user and octet_length(a.application_name) < 63
+        and a.state_change between clock_timestamp() - $3 * interval '1 ms' and clock_timestamp()
+        and a.backend_start <= clock_timestamp() - $4 * interval '1 ms') as sessions`;
+
+const factsTries = 4;
+
+/**
+ * A backend that ends gives up its lock before it leaves pg_stat_activity (P44): it would pass for one whose worker has let go. It neither works
+ * nor waits for its client. Nor does one that is just between the two, so that is asked again.
+ */
+async function factsOfVote({ client }: SessionContext, values: unknown[]): Promise<Facts | undefined> {
+  for (let tries = 1; ; tries++) {
+    const [facts] = (await client.query<Facts>(factsSql, values)).rows;
+    if (tries === factsTries || (facts?.sessions ?? []).every(({ lives }) => lives)) return facts;
+  }
 }
 
 /**

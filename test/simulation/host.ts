@@ -27,6 +27,7 @@ export type Mistake =
   | 'rejoin-blind'
   | 'handover-unmarked'
   | 'holders-uncounted'
+  | 'ending-sessions-count'
   | 'error-keeps-session'
   | 'looks-read-node-info';
 

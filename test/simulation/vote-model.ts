@@ -30,14 +30,19 @@ export function* tryVote(session: Session, host: Host, knownMs: number): Generat
     yield null;
     yield* giveBack(session);
   }
-  return { kind: 'vote', granted, birthAgeMs, workers: workersAtWork(session, leaseTtlMs, knownMs) };
+  return { kind: 'vote', granted, birthAgeMs, workers: workersAtWork(session, host, knownMs) };
 }
 
 /** Those with a session there that is `knownMs` old and was used just now. */
-function workersAtWork({ server }: Session, leaseTtlMs: number, knownMs: number): readonly string[] {
+function workersAtWork(
+  { server }: Session,
+  { settings, mistakes }: Host,
+  knownMs: number,
+): readonly string[] {
   const workers: string[] = [];
-  const recentMs = recentlyUsedMs(leaseTtlMs);
-  for (const { kind, running, idleSince, bornAt, owner } of server.sessions) {
+  const recentMs = recentlyUsedMs(settings.leaseTtlMs);
+  for (const { kind, running, idleSince, bornAt, owner, isEnding } of server.sessions) {
+    if (isEnding && !mistakes.has('ending-sessions-count')) continue;
     const idleMs = running ? 0 : server.clock.ageMs(idleSince);
     const isKnown = kind === 'worker' && server.tracksActivity && server.clock.ageMs(bornAt) >= knownMs;
     if (isKnown && idleMs >= 0 && idleMs <= recentMs) workers.push(owner);

@@ -1,5 +1,6 @@
 /** Sync off: what is believed of a lease, a hold or a promotion does not show where it is looked for (I4, I21, I22). */
 import { cutMark } from '../../../src/core/worker-names.js';
+import { mistakenly } from '../mutation.js';
 import { leaveSession, restartWorker, takesNobody, waitsToPromote, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -33,6 +34,18 @@ function hasLongName(stage: Stage, name: string): void {
   for (const voter of standbys)
     for (const session of stage.server(voter).sessions)
       if (session.owner === name) session.shownAs = `${name}${cutMark}`;
+}
+
+/** The backends of that worker get no processor there between giving up their locks and leaving pg_stat_activity (P44). */
+function endsSlowly(stage: Stage, voter: string, worker: string): void {
+  const server = stage.server(voter);
+  const forgetSession = server.forgetSession.bind(server);
+  server.forgetSession = (session) => {
+    if (session.owner !== worker) return forgetSession(session);
+    session.isEnding = true;
+    server.unlock(session);
+    server.after(30, () => forgetSession(session));
+  };
 }
 
 export const unproven: readonly Scenario[] = [
@@ -82,6 +95,31 @@ export const unproven: readonly Scenario[] = [
         'Math.min(leastMs, silentMs)',
         'Number.isFinite(leastMs) ? leastMs : silentMs',
       ),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I21 the same while a candidate tries for the votes, and the backends of that worker are slow to end',
+    why: 'for a moment they show as old sessions without the lock, which were used just now',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      const opens = closesItsPort(stage);
+      stage.run(25_000);
+      const isJustUsed = (voter: string) =>
+        [...stage.server(voter).sessions].some(
+          ({ owner, locked, idleSince }) => owner === 'n1' && locked && idleSince > stage.now - 2000,
+        );
+      do stage.untilDecision('n2', 'election-first');
+      while (!standbys.every(isJustUsed));
+      for (const voter of standbys) endsSlowly(stage, voter, 'n1');
+      stage.host('n1').killWorker();
+      writesOn(stage, all, 20_000);
+      opens();
+    },
+    without: {
+      rule: 'a session that is ending does not say that its worker gave the vote up',
+      replacements: [],
+      inModel: (cluster) => mistakenly(cluster, 'ending-sessions-count'),
       shows: /^S[13]: /,
     },
   },
