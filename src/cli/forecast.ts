@@ -92,7 +92,8 @@ export function forecastOf(cluster: ClusterLook): Forecast {
   const others = cluster.nodes.filter((node) => !(masterAlive && node === masterNode));
   const here = new Set(
     others
-      .filter((node) => node.look.kind === 'answered' && isVoter(registry, node))
+      // Without a row no voter is of a majority.
+      .filter((node) => answered(node)?.observation.registry != null && isVoter(registry, node))
       .map((node) => node.voter.name),
   );
   const ranking = rank(

@@ -10,10 +10,10 @@ import { everything } from '../support/part.js';
 import { plays } from './scenarios/plays.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-/** `npm test` plays half of them. */
-const tried = everything ? seeds : seeds.slice(0, 10);
+/** `npm test` plays a quarter of them. */
+const tried = everything ? seeds : seeds.slice(0, 5);
 /** In so many of them somebody may be quicker than the schedule wants: then only the end is judged. */
-const missedAtMost = 3;
+const missedAtMost = everything ? 3 : 2;
 
 const schedules = ['A', 'B'].flatMap((part) => Array.from({ length: 13 }, (_, i) => `${part}${i + 1}`));
 

@@ -218,3 +218,11 @@ test('how many votes are needed follows the quorum of who would be promoted, not
   const silent = forecastOf(clusterOf({ n1: { ...strict, failure: gone } }, of));
   assert.equal(silent.would_promote, 'n2');
 });
+
+test('a witness whose row was deleted makes no majority', () => {
+  const voters = [voterOf('n1', 1), voterOf('n2', 2), voterOf('w1', 3, 'witness')];
+  const of = { voters, nodes: voters, syncMembers: ['n2'] };
+  assert.equal(forecastOf(clusterOf({}, of)).would_promote, 'n2');
+  const emptied = forecastOf(clusterOf({ w1: { observation: { registry: null } } }, of));
+  assert.deepEqual([emptied.would_promote, emptied.votes.reachable], [null, 1]);
+});

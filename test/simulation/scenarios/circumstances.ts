@@ -79,6 +79,14 @@ export function promotedHalf(stage: Stage): void {
   stage.until('n3 has something of it', () => stage.server('n3').branch.tli === 2);
 }
 
+/** n1 is lost, and n2 is cut off with the row of its promotion, which nobody else has. */
+export function promotedAndCutOff(stage: Stage): void {
+  stage.at('n2', 'promoting', () => stage.isolate('n2'));
+  stage.powerOff('n1');
+  stage.untilDecision('n2', 'promoted');
+  stage.run(300);
+}
+
 /** n1 is back and is promoted, too: its timeline has the number of the other one. */
 export function promotedToSameNumber(stage: Stage): void {
   stage.boot('n1');

@@ -4,6 +4,7 @@ import { holdNames } from '../../../src/core/types.js';
 import { unconfirmed } from '../mutation.js';
 import {
   isFull,
+  promotedAndCutOff,
   removeNode,
   restartWorker,
   seemsDead,
@@ -15,10 +16,7 @@ import type { Stage } from './stage.js';
 
 /** n1 is lost, and so is n2 with the row of its promotion, which nobody else has. */
 function promotedAndLost(stage: Stage): void {
-  stage.at('n2', 'promoting', () => stage.isolate('n2'));
-  stage.powerOff('n1');
-  stage.untilDecision('n2', 'promoted');
-  stage.run(300);
+  promotedAndCutOff(stage);
   stage.powerOff('n2');
 }
 

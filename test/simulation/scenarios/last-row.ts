@@ -2,6 +2,7 @@
 import {
   changeNodes,
   isFull,
+  promotedAndCutOff,
   removeNode,
   restartWorker,
   seemsDead,
@@ -9,16 +10,7 @@ import {
   writesOn,
 } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
-import type { Stage } from './stage.js';
 import { pausesReplay, stallDisk } from './streams.js';
-
-/** n1 is lost, and n2 is cut off with the row of its promotion, which nobody else has. */
-function promotedAndCutOff(stage: Stage): void {
-  stage.at('n2', 'promoting', () => stage.isolate('n2'));
-  stage.powerOff('n1');
-  stage.untilDecision('n2', 'promoted');
-  stage.run(300);
-}
 
 export const lastRow: readonly Scenario[] = [
   {
