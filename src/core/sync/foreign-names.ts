@@ -22,6 +22,8 @@ export function tendForeignNames(k: Keeper, turn: Turn, m: Master, obs: Observat
   m.unservedSince = isServed ? null : (m.unservedSince ?? k.now);
   if (isServed !== (obs.names === '')) return;
   if (m.unservedSince !== null && !due(k, turn, m.unservedSince + failoverTimeMs(k.settings))) return;
+  // They may be ours, of a node that was removed: until the row that ends sync is established somebody may be elected by the one before (I16).
+  if (!isServed && m.establishedVersion !== k.registry?.version) return;
   if (send(k, turn, own, { kind: 'set-names', names: isServed ? alteredNames(m) : '' }))
     own.obsAt = Number.NEGATIVE_INFINITY;
 }

@@ -11,6 +11,7 @@ import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Regi
 import { heldVoters, majorityOf } from '../votes/lease.js';
 import { isReplaced } from '../votes/same-voter.js';
 import { streamsFrom } from '../watch/suspicion.js';
+import { holdAgain, takeAsWish } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
 import { flushedBy, namesStreaming } from './established.js';
@@ -41,7 +42,7 @@ const atRest = new WeakMap<
 export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
   const own = ownLink(k);
   const { registry } = k;
-  if (registry === null) return;
+  if (registry === null || holdAgain(k, turn, m, obs, registry)) return;
   if (m.wishText === null || due(k, turn, m.wishAt + wishEveryMs)) {
     if (m.change === null && send(k, turn, own, { kind: 'read-wish' })) m.wishAt = k.now;
   }
@@ -177,16 +178,7 @@ function restoreNames(
     m.appliedNames = isManaged(registry) ? expected : null;
     return false;
   }
-  if (
-    m.appliedNames !== null &&
-    obs.names !== m.appliedNames &&
-    obs.names !== holdNames &&
-    obs.names !== m.wishText
-  ) {
-    m.wishText = obs.names;
-    m.oldMaster = null;
-    note(k, turn, 'sync-wish', { wish: obs.names });
-  }
+  takeAsWish(k, turn, m, obs);
   m.appliedNames = expected;
   const sent = send(k, turn, ownLink(k), { kind: 'set-names', names: expected });
   if (sent) ownLink(k).obsAt = Number.NEGATIVE_INFINITY;

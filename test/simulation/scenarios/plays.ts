@@ -8,6 +8,7 @@ import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
 import { edits } from './edits.js';
+import { emptied } from './emptied.js';
 import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
@@ -96,6 +97,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'between-looks': betweenLooks,
   'former-witness': formerWitness,
   hearsay,
+  emptied,
 };
 
 export function playNamed(text: string): Scenario {

@@ -28,7 +28,11 @@ function diesUnderLock(stage: Stage, others: readonly string[]): void {
 
 const isBelieved: Without = {
   rule: 'after a write without an answer a row that is only remembered tells nothing',
-  replacements: one('core/own-row.js', '!(rowInDoubt &&', '!(false &&'),
+  replacements: [
+    ...one('core/own-row.js', '!(rowInDoubt &&', '!(false &&'),
+    // The hold would come back once a standby shows that row; what was acknowledged until then is on the master alone.
+    ...one('core/sync/master-sync.js', '|| holdAgain(k, turn, m, obs, registry)', ''),
+  ],
   shows: /^S[1-4]: /,
 };
 
