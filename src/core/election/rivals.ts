@@ -110,7 +110,9 @@ function rivalsEndAt(k: Keeper, e: Election): number {
   const never = Number.NEGATIVE_INFINITY;
   if (foughtOver(k).length === 0) return never;
   const votes = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote ?? null);
-  const granted = Math.max(...votes.map((vote) => (vote === null ? never : vote.grantedAt + vote.ttlMs)));
+  const grantedAt = Math.max(...votes.map((vote) => vote?.grantedAt ?? never));
+  // Its lease_ttl may be longer than the one here, as while people change it; T is longer than any.
+  const granted = grantedAt + failoverTimeMs(k.settings);
   const ends = rivals(k, e).map((rival) => {
     const { name } = rival;
     const seenAt = Math.max(linkOf(k, name)?.lastAlive ?? never, workerSeenAt(k, name), missedUntil(k));

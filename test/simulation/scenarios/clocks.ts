@@ -1,5 +1,5 @@
 /** Wall clocks that jump: each server tells by its own how long ago something was said there (I2, I21). */
-import { writesOn } from './circumstances.js';
+import { crashesForGood, resetVotes, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -66,6 +66,35 @@ export const clocks: readonly Scenario[] = [
       stage.untilMaster('n2');
       stage.host('n1').unpause(stage.now - since);
       writesOn(stage, ['n2', 'n1'], 10_000);
+    },
+  },
+  {
+    name: 'I21 sync off: lease_ttl is lowered on one node so far, and who is elected before it is cut off',
+    why: 'that one has the longer lease still',
+    setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
+    play(stage) {
+      const n3 = stage.host('n3');
+      n3.settings = { ...n3.settings, leaseTtlMs: 2000 };
+      n3.killWorker();
+      n3.startWorker();
+      stage.run(20_000);
+      stage.at('n2', 'promoting', () => {
+        stage.isolate('n2');
+        resetVotes(stage, 'n2', ['n3', 'n4', 'n5']);
+      });
+      crashesForGood(stage, 'n1');
+      stage.untilDecided('n2', 'promoted');
+      writesOn(stage, ['n2', 'n3'], 20_000);
+      stage.server('n1').startFails = false;
+    },
+    without: {
+      rule: 'the lease of a rival is waited for by T, not by the own lease_ttl',
+      replacements: one(
+        'core/election/rivals.js',
+        'grantedAt + failoverTimeMs(k.settings)',
+        'grantedAt + k.settings.leaseTtlMs',
+      ),
+      shows: /^S1: /,
     },
   },
 ];
