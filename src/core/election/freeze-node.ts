@@ -13,7 +13,7 @@ import { ballotText, type Origin } from '../votes/ballot.js';
 import { followConninfo, mustStopFirst, nowhereConninfo } from '../watch/following.js';
 import { addressOf } from '../watch/suspicion.js';
 import { isFrozen } from './election-round.js';
-import { hasComeToRest, helpReplay, stopFirst } from './stopping.js';
+import { hasComeToRest, helpReplay, mayShowTooLittle, stopFirst } from './stopping.js';
 
 export function freezeOne(
   k: Keeper,
@@ -29,6 +29,7 @@ export function freezeOne(
   if (!link.obs.inRecovery) return holdLeftover(k, turn, e, link);
   if (!e.sent.has(voter.name)) {
     if (mustStopFirst(link.obs, e.epoch)) return stopFirst(k, turn, e, link, link.obs, voter);
+    if (mayShowTooLittle(link, link.obs, e.epoch)) return awaitReplay(k, turn, e, link);
     if (pointing && hasComeToRest(k, turn, link)) pointAtSelf(k, turn, e, link, link.obs, own, voter, self);
     return;
   }
@@ -40,6 +41,10 @@ export function freezeOne(
   if (helpReplay(k, turn, e, link)) return;
   const address = addressOf(self.conninfo);
   observe(k, turn, link, 3, address === null ? undefined : { kind: 'streaming', ...address });
+}
+
+function awaitReplay(k: Keeper, turn: Turn, e: Election, link: Link): void {
+  if (!helpReplay(k, turn, e, link)) observe(k, turn, link, 20);
 }
 
 /** What it has; else what it is about to get from here. And what it may make itself. */
@@ -61,10 +66,7 @@ function pointAtSelf(
   self: Voter,
 ): void {
   const other = isOtherHistory(obs, own);
-  if (other && !isSettled(obs)) {
-    if (!helpReplay(k, turn, e, link)) observe(k, turn, link, 20);
-    return;
-  }
+  if (other && !isSettled(obs)) return awaitReplay(k, turn, e, link);
   const conninfo = other
     ? nowhereConninfo(voter, obs.primaryConninfo, ballotText(e.epoch, originsToKeep(obs)))
     : followConninfo(

@@ -5,6 +5,7 @@
 
 import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince } from '../links.js';
+import type { Lsn } from '../lsn.js';
 import { hasOwnWal } from '../own-wal.js';
 import { isSettled } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
@@ -12,7 +13,13 @@ import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import type { Observation, Voter } from '../types.js';
 import { heldVoters } from '../votes/lease.js';
-import { followsNobody, isStopped, mustStopFirst, stoppedConninfo } from '../watch/following.js';
+import {
+  followsNobody,
+  hasOpenBallot,
+  isStopped,
+  mustStopFirst,
+  stoppedConninfo,
+} from '../watch/following.js';
 import { abandon, isUnderHold, meetsSync } from './election-round.js';
 import { isUnfinishedAhead } from './overtaken.js';
 
@@ -39,6 +46,23 @@ export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
   if (link.obsAt >= restsFrom) return true;
   if (due(k, turn, restsFrom)) observe(k, turn, link, 0);
   return false;
+}
+
+/** Since when each is seen to wait for WAL at one position. */
+const waits = new WeakMap<Link, { readonly replayed: Lsn; readonly since: number }>();
+
+/**
+ * Its receiver may have met the end of its timeline, in the promotion of the election whose ballot it has. The next one then shows as received only
+ * what it brings itself, and replay ends there while it streams (P45). So all that is on its disk is replayed first, while it follows nobody; for a
+ * moment it waits before that, too, for a receiver that fails.
+ */
+export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): boolean {
+  if (!hasOpenBallot(obs, epoch)) return false;
+  if (!obs.waitsForWal) return true;
+  const before = waits.get(link);
+  if (before?.replayed === obs.replayed) return link.obsAt < before.since + restMs;
+  waits.set(link, { replayed: obs.replayed, since: link.obsDoneAt });
+  return true;
 }
 
 /**

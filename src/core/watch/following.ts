@@ -88,8 +88,12 @@ export function followsNobody(obs: Observation): boolean {
  * would tell whose timeline that is: so it follows nobody first, under the old one, and is looked at when the stream is over.
  */
 export function mustStopFirst(obs: Observation, epoch: number): boolean {
-  if (obs.ballot <= (obs.registry?.epoch ?? 0) || obs.ballot === epoch) return false;
-  return !isStopped(obs);
+  return hasOpenBallot(obs, epoch) && !isStopped(obs);
+}
+
+/** Of another election than the one for `epoch`, and its row does not tell what came of that. */
+export function hasOpenBallot(obs: Observation, epoch: number): boolean {
+  return obs.ballot > (obs.registry?.epoch ?? 0) && obs.ballot !== epoch;
 }
 
 /** It streams from nobody, and will not by itself. */

@@ -116,6 +116,7 @@ export const origins: readonly Scenario[] = [
       rule: 'a stream under another ballot ends before a new one is written',
       replacements: [
         ...one('core/election/freeze-node.js', 'if (mustStopFirst(link.obs, e.epoch))', 'if (false)'),
+        ...one('core/election/freeze-node.js', 'mayShowTooLittle(link, link.obs, e.epoch)', 'false'),
         ...one('core/election/stopping.js', 'return allStopped || ', 'return true || '),
         ...one('core/election/stopping.js', 'obs && isUnfinishedAhead(k, obs)', 'false'),
         ...one('core/election/catch-up.js', '!followersStopped(k, turn, e)', 'false'),

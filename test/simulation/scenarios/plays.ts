@@ -37,6 +37,7 @@ import { restarts } from './restarts.js';
 import { rights } from './rights.js';
 import type { Scenario } from './scenario.js';
 import { settings } from './settings.js';
+import { slowReplay } from './slow-replay.js';
 import { staleSenders } from './stale-senders.js';
 import { stops } from './stops.js';
 import { switchedOff } from './switched-off.js';
@@ -98,6 +99,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'former-witness': formerWitness,
   hearsay,
   emptied,
+  'slow-replay': slowReplay,
 };
 
 export function playNamed(text: string): Scenario {

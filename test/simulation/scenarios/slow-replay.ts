@@ -1,0 +1,77 @@
+/** A standby whose replay lags by files, and whose WAL receiver meets the end of its timeline meanwhile (I12, I13, P45). */
+import { targetOf } from '../configuration.js';
+import { WalReceiver } from '../replication.js';
+import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+
+/**
+ * For so long it does not replay all it has, and gets nothing of a later timeline. Just after it was pointed at somebody it comes to the next
+ * file, and there it starts a receiver. Where the one before has met the end of the timeline, only what the new one brings shows as received.
+ */
+function lagsByFiles(stage: Stage, name: string, forMs: number): void {
+  const server = stage.server(name);
+  const { recovery } = server;
+  const [received, reload] = [recovery.received.bind(recovery), recovery.reload.bind(recovery)];
+  let hasMetEnd = false;
+  recovery.scheduleReplay = () => undefined;
+  recovery.received = (branch, lsn) => {
+    if (branch.tli <= server.branch.tli || branch.parent === null) return received(branch, lsn);
+    hasMetEnd = true;
+    received(branch.parent, branch.forkLsn);
+  };
+  recovery.reload = () => {
+    const before = recovery.configuration.primaryConninfo;
+    reload();
+    const { primaryConninfo } = recovery.configuration;
+    const source = stage.cluster.serverNamed(targetOf(primaryConninfo).host);
+    if (primaryConninfo === before || source === undefined) return;
+    recovery.endReceiver('re-pointed');
+    recovery.receiver = new WalReceiver(server, primaryConninfo);
+    recovery.receiver.connect();
+    if (!hasMetEnd) return;
+    recovery.replayed = Math.min(server.end, source.end);
+    Object.defineProperty(recovery, 'receiverRan', { get: () => false, set: () => undefined });
+  };
+  stage.cluster.world.after(forMs, () => {
+    for (const own of ['scheduleReplay', 'received', 'reload']) Reflect.deleteProperty(recovery, own);
+    Object.defineProperty(recovery, 'receiverRan', { value: true, writable: true });
+    stage.resetStream(name);
+    recovery.scheduleReplay();
+  });
+}
+
+export const slowReplay: readonly Scenario[] = [
+  {
+    name: 'I13 the only synchronous standby lags in its replay, has followed a promotion that is lost, and the next candidate has less',
+    why: 'streaming from that candidate it shows no more than that one has, and seems to have replayed everything',
+    setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n3'] },
+    play(stage) {
+      const next = stage.server('n4');
+      lagsByFiles(stage, 'n3', 80_000);
+      // It points the others at itself while it replays what it has, and compares afterwards.
+      next.recovery.paused = true;
+      stage.at('n4', 'votes-held', () => {
+        next.replayDelayMs = 3000;
+        stage.cluster.world.after(1000, () => Object.assign(next, { replayDelayMs: 0 }));
+      });
+      stage.writeThrough('n1');
+      stage.run(100);
+      stage.isolate('n4');
+      const commit = stage.writeThrough('n1');
+      stage.run(100);
+      stage.powerOff('n1');
+      stage.untilDecision('n2', 'promoted');
+      stage.run(1000);
+      stage.powerOff('n2');
+      stage.expectOn(commit, ['n1', 'n2', 'n3']);
+      stage.heal('n4');
+      stage.untilMaster('n4', 120_000);
+      stage.writeThrough('n4');
+    },
+    without: {
+      rule: 'who was counted in an election that no row tells of replays all it has before it is pointed again',
+      replacements: one('core/election/freeze-node.js', 'mayShowTooLittle(link, link.obs, e.epoch)', 'false'),
+      shows: /S2/,
+    },
+  },
+];
