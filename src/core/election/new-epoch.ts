@@ -22,6 +22,7 @@ import { rowInForce, tellWitnesses } from '../votes/witness.js';
 import { streamsFrom } from '../watch/suspicion.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { won } from './new-master.js';
+import { stopLostBranches } from './stopping.js';
 
 /** How long the wished standbys of a promotion may take before its epoch starts degraded. */
 const newSetBoundMs = 2000;
@@ -187,6 +188,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     votersOf(k).filter((voter) => !isFencedNode(k, voter)),
     250,
   );
+  stopLostBranches(k, turn, e);
   letLeave(k, turn, (voter) => isFencedNode(k, voter));
   watchArchiveReaders(k, turn, 3 + Math.min(250, (k.now - e.phaseAt) / 10));
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);

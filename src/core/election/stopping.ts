@@ -7,12 +7,12 @@ import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince } from '../links.js';
 import type { Lsn } from '../lsn.js';
 import { hasOwnWal } from '../own-wal.js';
-import { isSettled } from '../ranking.js';
+import { isOtherHistory, isSettled } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
 import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import type { Observation, Voter } from '../types.js';
-import { heldVoters } from '../votes/lease.js';
+import { heldVoters, isNewlyHeld } from '../votes/lease.js';
 import {
   followsNobody,
   hasOpenBallot,
@@ -135,6 +135,22 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
     stopped = false;
   }
   return stopped || due(k, turn, e.phaseAt + othersBoundMs);
+}
+
+/**
+ * A vote that came after the promotion. Whom that node follows may be copied from here, and without the vote its own worker cannot take it
+ * away from there.
+ */
+export function stopLostBranches(k: Keeper, turn: Turn, e: Election): void {
+  const ours = ownLink(k).obs;
+  for (const voter of heldVoters(k)) {
+    const link = linkOf(k, voter.name);
+    if (voter.kind !== 'node' || link === undefined || ours === null) continue;
+    const { obs } = link;
+    if (isNewlyHeld(link)) observe(k, turn, link, 0);
+    else if (!obs?.inRecovery || obs.ballot >= e.epoch || followsNobody(obs)) continue;
+    else if (isSettled(obs) && isOtherHistory(obs, ours)) stopFirst(k, turn, e, link, obs, voter);
+  }
 }
 
 export function stopFirst(

@@ -3,6 +3,28 @@ import { withPriority } from '../planned-work-model.js';
 import { stallsAsPromoted, workerStartsServer } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+
+const five = { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] };
+const leftPointed = one('core/election/new-epoch.js', 'stopLostBranches(k, turn, e);', '');
+
+function promotedIsCopiedFirst(stage: Stage, backAfterMs: number): void {
+  stallsAsPromoted(stage);
+  const followers = ['n3', 'n4', 'n5'];
+  stage.until('all follow', () => followers.every((name) => stage.server(name).branch.tli === 2));
+  // Nobody ends that server, so it looks like a promotion that may still get its row.
+  killWorkerAndGuard(stage.host('n2'));
+  stage.run(5000);
+  stage.isolate('n2');
+  stage.cut('n1', 'n5');
+  workerStartsServer(stage, 'n1');
+  stage.untilDecision('n1', 'promoted');
+  stage.heal('n1', 'n5');
+  stage.run(backAfterMs);
+  stage.heal('n2');
+  stage.host('n2').startWorker();
+  stage.run(90_000);
+}
 
 export const passedOver: readonly Scenario[] = [
   {
@@ -90,31 +112,30 @@ export const passedOver: readonly Scenario[] = [
   {
     name: 'I17 a node waits for its turn to be copied, and still follows the promoted server, which is copied first',
     why: 'no election has held its vote since, and the copy has the same timeline number',
-    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
-      stallsAsPromoted(stage);
-      const followers = ['n3', 'n4', 'n5'];
-      stage.until('all follow', () => followers.every((name) => stage.server(name).branch.tli === 2));
-      // Nobody ends that server, so it looks like a promotion that may still get its row.
-      killWorkerAndGuard(stage.host('n2'));
-      stage.run(5000);
-      stage.isolate('n2');
-      stage.cut('n1', 'n5');
-      workerStartsServer(stage, 'n1');
-      stage.untilDecision('n1', 'promoted');
-      stage.heal('n1', 'n5');
-      stage.run(1500);
-      stage.heal('n2');
-      stage.host('n2').startWorker();
-      stage.run(90_000);
-    },
+    setting: five,
+    play: (stage) => promotedIsCopiedFirst(stage, 1500),
     without: {
       rule: 'who waits for its turn leaves a dead end meanwhile',
-      replacements: one(
-        'core/roles/coming-back.js',
-        'its turn comes.\n        if (',
-        'its turn comes.\n        if (false && ',
-      ),
+      // Here the new master gets its vote and does it, too. That one may not reach it.
+      replacements: [
+        ...one(
+          'core/roles/coming-back.js',
+          'its turn comes.\n        if (',
+          'its turn comes.\n        if (false && ',
+        ),
+        ...leftPointed,
+      ],
+      shows: /^S5: /,
+    },
+  },
+  {
+    name: 'I17 the same, and the new master has the vote of that node while it waits for a majority to follow',
+    why: 'without that vote its own worker cannot point it anywhere',
+    setting: five,
+    play: (stage) => promotedIsCopiedFirst(stage, 1800),
+    without: {
+      rule: 'who has the vote of a lost branch ends its stream',
+      replacements: leftPointed,
       shows: /^S5: /,
     },
   },
