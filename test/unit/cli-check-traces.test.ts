@@ -47,3 +47,14 @@ test('commits that no hold stops are a warning with sync off', () => {
   assert.match(found('off'), /^warning n1: synchronous_commit is off: no worker can hold/);
   assert.equal(found('on'), '');
 });
+
+test('nodes that differ in hostaddr alone are a problem', () => {
+  const at = (host: (seqno: number) => string) =>
+    [1, 2].map((seqno) => ({
+      ...voterOf(`n${seqno}`, seqno),
+      conninfo: `host=${host(seqno)} hostaddr=10.0.0.${seqno}`,
+    }));
+  const found = (nodes: ReturnType<typeof at>) => told(traceFindings(clusterOf({}, { nodes }), []));
+  assert.match(found(at(() => 'db')), /^problem n2: it has the host and port of n1[^\n]*$/);
+  assert.equal(found(at((seqno) => `db${seqno}`)), '');
+});

@@ -1,16 +1,42 @@
 /**
- * Without synchronous replication a standby waits until the master's worker is silent on the voters (SPEC.md, I21). Can that be seen there?
+ * Can the workers tell the nodes apart by what a server shows: whom a standby streams from (SPEC.md, I12) and, without synchronous replication, when
+ * the master's worker last spoke there (I21)?
  * Pure: a look and facts in, findings out.
  */
+import { isDeepStrictEqual } from 'node:util';
+import type { Voter } from '../../core/types.js';
+import { addressOf } from '../../core/watch/suspicion.js';
 import { shownNameLength } from '../../core/worker-names.js';
 import type { ClusterLook } from '../cluster-look.js';
 import { type ServerFacts, settingOf } from './check-facts.js';
 import { about, type Finding, finding } from './finding.js';
 
 export function traceFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
-  if (registry.syncWished > 0) return [];
-  const names = registry.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
-  return [...names.flatMap((name) => likeNameFindings(name, names)), ...facts.flatMap(trackingFindings)];
+  const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
+  const found = nodes.flatMap((node) => likeAddressFindings(node, nodes));
+  if (registry.syncWished > 0) return found;
+  const names = nodes.map(({ name }) => name);
+  return [
+    ...found,
+    ...names.flatMap((name) => likeNameFindings(name, names)),
+    ...facts.flatMap(trackingFindings),
+  ];
+}
+
+function likeAddressFindings(node: Voter, nodes: readonly Voter[]): readonly Finding[] {
+  const first = nodes.find(({ conninfo }) =>
+    isDeepStrictEqual(addressOf(conninfo), addressOf(node.conninfo)),
+  );
+  if (first === undefined || first === node) return [];
+  return [
+    about(
+      'problem',
+      node.name,
+      'conninfo',
+      `it has the host and port of ${first.name}: a standby that streams from the one passes for one of the other`,
+      'give it a host of its own in pgkeeper.node_info; hostaddr alone does not show on a standby',
+    ),
+  ];
 }
 
 function likeNameFindings(name: string, names: readonly string[]): readonly Finding[] {
