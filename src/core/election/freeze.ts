@@ -42,7 +42,7 @@ import { won } from './new-master.js';
 import { hidesNewerRow, leadsNowhere } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
-import { followsUnfinished, mayPoint, resumeAfterMs, wouldAcknowledge } from './stopping.js';
+import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
 import { awaitLease } from './voting.js';
 
 /** After that long, nodes that will not freeze are left out when the others suffice. */
@@ -199,9 +199,9 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
 
 function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
   if (!due(k, turn, e.phaseAt + catchUpBoundMs)) return;
-  note(k, turn, 'election-aborted', { why: 'less than a majority can follow or be compared' });
-  if (e.cause === 'claim' && e.giveUpAt !== null)
-    return failClaim(k, turn, 'less than a majority can follow or be compared');
+  const why = whyNoMajority(k, e);
+  note(k, turn, 'election-aborted', { why });
+  if (e.cause === 'claim' && e.giveUpAt !== null) return failClaim(k, turn, why);
   abandon(k, turn, e, randomBetween(k, 500, 1500));
 }
 

@@ -65,6 +65,17 @@ export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): b
   return true;
 }
 
+/** Replay that does not end is what people can do something about: it is named. */
+export function whyNoMajority(k: Keeper, e: Election): string {
+  const replaying = heldVoters(k).filter(({ kind, name }) => {
+    const obs = linkOf(k, name)?.obs;
+    return kind === 'node' && obs?.inRecovery && hasOpenBallot(obs, e.epoch) && !isSettled(obs);
+  });
+  const why = 'less than a majority can follow or be compared';
+  if (replaying.length === 0) return why;
+  return `${why}: replay has not ended on ${replaying.map(({ name }) => name).join(', ')}`;
+}
+
 /**
  * This node may itself still receive the promotion of an election before, and pass it on to whoever follows it, under the ballot of
  * this one. So its own stream ends first.

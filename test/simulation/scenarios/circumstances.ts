@@ -302,3 +302,15 @@ export function writesOn(
     stage.run(everyMs);
   }
 }
+
+/** Somebody keeps the vote of `other` until `first` is being promoted, so that no ballots of its worker are there before. */
+export function standsAlone(stage: Stage, first: string, other: string): void {
+  const server = stage.server(other);
+  const connection = new Connection(stage.cluster.network, stage.host(other), server.machine);
+  server.accept(connection, 'client', 'app', (session) => {
+    if (typeof session === 'string') return;
+    server.locks.set(session.database, session);
+    session.locked = true;
+    stage.at(first, 'promoting', () => server.unlock(session));
+  });
+}

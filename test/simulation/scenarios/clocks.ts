@@ -20,6 +20,13 @@ function untilSaid(
   stage.until(`${worker} says something on ${voter}`, isLater, 10_000);
 }
 
+/** The core that waits for the lease of a rival by its own lease_ttl. */
+export const rivalsByOwnTtl = one(
+  'core/election/rivals.js',
+  'grantedAt + failoverTimeMs(k.settings)',
+  'grantedAt + k.settings.leaseTtlMs',
+);
+
 export const clocks: readonly Scenario[] = [
   {
     name: 'I21 sync off: the clock of a voter is set forward when the master has just renewed there and is cut off',
@@ -89,11 +96,7 @@ export const clocks: readonly Scenario[] = [
     },
     without: {
       rule: 'the lease of a rival is waited for by T, not by the own lease_ttl',
-      replacements: one(
-        'core/election/rivals.js',
-        'grantedAt + failoverTimeMs(k.settings)',
-        'grantedAt + k.settings.leaseTtlMs',
-      ),
+      replacements: rivalsByOwnTtl,
       shows: /^S1: /,
     },
   },

@@ -11,6 +11,7 @@ import {
   workerStartsServer,
   writesOn,
 } from './circumstances.js';
+import { withoutHoldAgain } from './emptied.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -174,7 +175,10 @@ export const deposed: readonly Scenario[] = [
     },
     without: {
       rule: 'who knows of a newer master tends nobody',
-      replacements: one('core/roles/master.js', 'if (isOverruled(k, own.obs))', 'if (false)'),
+      replacements: [
+        ...one('core/roles/master.js', 'if (isOverruled(k, own.obs))', 'if (false)'),
+        ...withoutHoldAgain,
+      ],
       shows: /S1|S2/,
     },
   },

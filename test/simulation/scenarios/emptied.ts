@@ -13,6 +13,13 @@ function writesBesideNext(stage: Stage): void {
   writesOn(stage, ['n1', next], 15_000);
 }
 
+/** The core that leaves the names alone while a row is on its way. */
+export const withoutHoldAgain = one(
+  'core/sync/master-sync.js',
+  '|| holdAgain(k, turn, m, obs, registry)',
+  '',
+);
+
 export const emptied: readonly Scenario[] = [
   {
     name: 'I16 the only node that the names mean is removed, and the row that ends sync gets to nobody',
@@ -69,7 +76,7 @@ export const emptied: readonly Scenario[] = [
     },
     without: {
       rule: 'names that ask for less than a row on its way give way to the hold',
-      replacements: one('core/sync/master-sync.js', '|| holdAgain(k, turn, m, obs, registry)', ''),
+      replacements: withoutHoldAgain,
       shows: /^S1: /,
     },
   },

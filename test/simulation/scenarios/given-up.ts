@@ -1,6 +1,6 @@
 /** With sync off a former master is known to have given up its lease, or its lease is waited for (I21): who may pass for the first. */
 import { ballotIsNoSign } from './between-looks.js';
-import { expectDead, resetVotes, takesNobody } from './circumstances.js';
+import { expectDead, resetVotes, standsAlone, takesNobody } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, stopsStreaming, takesNoStandby } from './streams.js';
@@ -116,6 +116,7 @@ export const givenUp: readonly Scenario[] = [
       stage.untilDecision('n1', 'sync-changed');
       stage.run(6000);
       stage.powerOff('n1');
+      standsAlone(stage, 'n2', 'n3');
       stage.at('n2', 'promoting', () => {
         stage.isolate('n2');
         resetVotes(stage, 'n2', late);

@@ -9,6 +9,7 @@ import {
   workerStartsServer,
   writesOn,
 } from './circumstances.js';
+import { rivalsByOwnTtl } from './clocks.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -219,11 +220,14 @@ export const otherRows: readonly Scenario[] = [
     },
     without: {
       rule: 'the guard waits until T only by a row that names this node as the master',
-      replacements: one(
-        'core/guard-deadline.js',
-        'registry?.master === k.settings.name && registry.syncNeeded',
-        'registry?.syncNeeded',
-      ),
+      replacements: [
+        ...one(
+          'core/guard-deadline.js',
+          'registry?.master === k.settings.name && registry.syncNeeded',
+          'registry?.syncNeeded',
+        ),
+        ...rivalsByOwnTtl,
+      ],
       shows: /S1|S2|S4/,
     },
   },

@@ -1,8 +1,11 @@
 /** A standby whose replay lags by files, and whose WAL receiver meets the end of its timeline meanwhile (I12, I13, P45). */
+import { ballotOf } from '../../../src/core/votes/ballot.js';
 import { targetOf } from '../configuration.js';
 import { WalReceiver } from '../replication.js';
+import { crashesForGood } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
+import { pausesReplay } from './streams.js';
 
 /**
  * For so long it does not replay all it has, and gets nothing of a later timeline. Just after it was pointed at somebody it comes to the next
@@ -40,6 +43,13 @@ function lagsByFiles(stage: Stage, name: string, forMs: number): void {
   });
 }
 
+/** The core that points a standby under an open ballot whatever it has left to replay. */
+export const pointsBeforeReplay = one(
+  'core/election/freeze-node.js',
+  'mayShowTooLittle(link, link.obs, e.epoch)',
+  'false',
+);
+
 export const slowReplay: readonly Scenario[] = [
   {
     name: 'I13 the only synchronous standby lags in its replay, has followed a promotion that is lost, and the next candidate has less',
@@ -70,8 +80,29 @@ export const slowReplay: readonly Scenario[] = [
     },
     without: {
       rule: 'who was counted in an election that no row tells of replays all it has before it is pointed again',
-      replacements: one('core/election/freeze-node.js', 'mayShowTooLittle(link, link.obs, e.epoch)', 'false'),
+      replacements: pointsBeforeReplay,
       shows: /S2/,
+    },
+  },
+  {
+    name: 'I25 the first round of an election is given up, and the replay of a voter that is needed stands still',
+    why: 'the next round waits for that replay, and must say so',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      const replays = pausesReplay(stage.server('n3'));
+      stage.writeThrough('n1');
+      stage.run(100);
+      crashesForGood(stage, 'n1');
+      stage.until('n3 has a ballot', () => ballotOf(stage.server('n3').configuration.primaryConninfo) > 1);
+      stage.endSessionOn('n3', 'n2');
+      const namesIt = () =>
+        stage
+          .decisions('election-aborted', 'n2')
+          .some(({ details }) => String(details['why']).endsWith('replay has not ended on n3'));
+      stage.until('n2 says whose replay it waits for', namesIt);
+      replays();
+      stage.untilMaster('n2');
+      stage.server('n1').startFails = false;
     },
   },
 ];

@@ -1,7 +1,16 @@
 /** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
 import { ballotOf } from '../../../src/core/votes/ballot.js';
-import { resetVotes, seemsDead, takesNobody, workerStartsServer, writesOn } from './circumstances.js';
+import {
+  resetVotes,
+  seemsDead,
+  standsAlone,
+  takesNobody,
+  workerStartsServer,
+  writesOn,
+} from './circumstances.js';
+import { rivalsByOwnTtl } from './clocks.js';
 import { one, type Scenario } from './scenario.js';
+import { pointsBeforeReplay } from './slow-replay.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, stallDisk } from './streams.js';
 
@@ -104,6 +113,7 @@ export const switchedOff: readonly Scenario[] = [
       stage.untilDecision('n1', 'sync-changed');
       stage.run(6000);
       stage.powerOff('n1');
+      standsAlone(stage, 'n2', 'n3');
       stage.at('n2', 'nodes-frozen', () => {
         stage.server('n2').checkpointerBusyUntil = stage.now + 15_000;
       });
@@ -114,7 +124,9 @@ export const switchedOff: readonly Scenario[] = [
       stage.at('n2', 'election-first', () => stage.cut('n2', 'n3'));
       stage.untilDecision('n2', 'promoted');
       const first = ballotOn('n4');
-      stage.until('n3 has written its ballots', () => lagging.every((name) => ballotOn(name) > first));
+      // Only a core that does not wait for their replay writes its ballots there (P45).
+      stage.untilDecided('n3', 'votes-held');
+      writesOn(stage, [], 2000, () => lagging.every((name) => ballotOn(name) > first), 1);
       stage.run(150);
       stage.endSessionOn('n4', 'n3');
       for (const end of stalls) end();
@@ -122,7 +134,10 @@ export const switchedOff: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that took the place of one whose lease may run is not taken for an own one',
-      replacements: one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
+      replacements: [
+        ...one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
+        ...pointsBeforeReplay,
+      ],
       shows: /S1/,
     },
   },
@@ -204,7 +219,10 @@ export const switchedOff: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim holds commits where the row of one of its voters wishes sync',
-      replacements: one('core/election/election-round.js', '[k.registry, ...rows]', '[k.registry]'),
+      replacements: [
+        ...one('core/election/election-round.js', '[k.registry, ...rows]', '[k.registry]'),
+        ...rivalsByOwnTtl,
+      ],
       shows: /what was acknowledged|S3/,
     },
   },
