@@ -35,6 +35,8 @@ export interface Master {
   wishText: string | null;
   /** The names this worker last set or saw in their place; null = the user's own setting was left alone so far. */
   appliedNames: string | null;
+  /** The last names that kept the promise of every row that others may go by; null = those of the next look. */
+  safeNames: string | null;
   /** Without a mistake: else no names take effect, and the server would not start again. */
   filesWork: boolean;
   refusedWish: string | null;

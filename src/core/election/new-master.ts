@@ -27,6 +27,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     fileWish,
     wishText: fileWish === undefined ? null : (k.registry?.syncWish ?? null),
     appliedNames: null,
+    safeNames: null,
     holdProven: false,
     filesWork: true,
     refusedWish: null,

@@ -1,9 +1,11 @@
 /** Names that people set by ALTER SYSTEM on a master, in the place of ours: a new wish, which comes into force step by step like any other. */
-import { ownLink } from '../links.js';
+import { meetsSync } from '../election/election-round.js';
+import { linkOf, ownLink } from '../links.js';
 import type { Master } from '../master-state.js';
 import type { Keeper } from '../state.js';
 import { note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Registry } from '../types.js';
+import { heldVoters, neededVotes } from '../votes/lease.js';
 import { isSameName, parseStandbyNames } from './standby-names.js';
 
 /** Where this worker has set none yet, what shows may be of the one before. */
@@ -20,16 +22,39 @@ export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observat
  * no lease. True while the hold is not back.
  */
 export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, registry: Registry): boolean {
-  if (m.establishedVersion === registry.version || !m.filesWork || asksEnough(obs, registry)) return false;
+  const isEstablished = m.establishedVersion === registry.version;
+  if (isEstablished && obs.names === m.safeNames) return false;
+  const isEnough = asksEnough(obs, registry.syncNeeded, registry.syncMembers);
+  if (isEnough && (isEstablished || !asksLess(k, m, obs))) {
+    if (isEstablished || m.safeNames === null) m.safeNames = obs.names;
+    return false;
+  }
+  if (isEstablished || !m.filesWork) return false;
   takeAsWish(k, turn, m, obs);
   send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames });
   return true;
 }
 
+/** The row on its way may promise less than those before it, by which a majority still goes. The names that stood last kept them all. */
+function asksLess(k: Keeper, { safeNames }: Master, obs: Observation): boolean {
+  if (safeNames === null) return breaksRowOfVoter(k, obs);
+  if (obs.names === safeNames || !meetsSync(k)) return false;
+  const before = parseStandbyNames(safeNames);
+  return before.kind === 'parsed' && !asksEnough(obs, before.value.needed, before.value.names);
+}
+
+/** Names that were found: people may have set them while no worker ran, or the server did not. */
+function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
+  const rows = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs?.registry ?? []);
+  const ofEpoch = rows.filter(({ epoch }) => epoch === k.registry?.epoch);
+  if (ofEpoch.filter(({ version }) => version === k.registry?.version).length >= neededVotes(k)) return false;
+  return ofEpoch.some((row) => !asksEnough(obs, row.syncNeeded, row.syncMembers));
+}
+
 /** I10: C is a subset of R, and k_r <= k_c. */
-function asksEnough({ names }: Observation, { syncMembers, syncNeeded }: Registry): boolean {
-  if (syncNeeded === 0 || names === holdNames) return true;
+function asksEnough({ names }: Observation, needed: number, members: readonly string[]): boolean {
+  if (needed === 0 || names === holdNames) return true;
   const parsed = parseStandbyNames(names);
-  if (parsed.kind !== 'parsed' || parsed.value.needed < syncNeeded) return false;
-  return parsed.value.names.every((name) => syncMembers.some((member) => isSameName(member, name)));
+  if (parsed.kind !== 'parsed' || parsed.value.needed < needed) return false;
+  return parsed.value.names.every((name) => members.some((member) => isSameName(member, name)));
 }

@@ -13,6 +13,32 @@ function writesBesideNext(stage: Stage): void {
   writesOn(stage, ['n1', next], 15_000);
 }
 
+/** ALTER SYSTEM on n1, and a reload; null = RESET. */
+function setNames(stage: Stage, autoNames: string | null): void {
+  const n1 = stage.server('n1');
+  n1.alterSystem({ autoNames });
+  n1.reload();
+}
+
+/** No standby streams, and the degraded row gets to nobody. A minute after what people do then, n1 is lost. */
+function whileDegrading(stage: Stage, peopleAct: () => void): void {
+  stage.writeThrough('n1');
+  const takesStandbys = takesNoStandby(stage.server('n1'));
+  stage.until('n1 has the row', () => stage.row('n1').syncNeeded === 0);
+  peopleAct();
+  stage.run(60_000);
+  writesOn(stage, ['n1'], 100);
+  stage.powerOff('n1');
+  stage.writeThrough(stage.untilAnyMaster(['n2', 'n3']));
+  takesStandbys();
+}
+
+const byNewestRowAlone = {
+  rule: 'while a row is on its way no names ask for less than those before',
+  replacements: one('core/sync/altered-names.js', '!asksLess(k, m, obs)', 'true'),
+  shows: /^S[124]: /,
+};
+
 /** The core that leaves the names alone while a row is on its way. */
 export const withoutHoldAgain = one(
   'core/sync/master-sync.js',
@@ -59,17 +85,12 @@ export const emptied: readonly Scenario[] = [
     why: 'that ends the hold, and whoever has read that row takes the master for one that acknowledges nothing alone',
     setting: { nodes: 5, names: '' },
     play(stage) {
-      const n1 = stage.server('n1');
-      const setNames = (autoNames: string | null) => {
-        n1.alterSystem({ autoNames });
-        n1.reload();
-      };
       stage.writeThrough('n1');
       for (const name of ['n3', 'n4', 'n5']) stage.stallStream(name);
-      setNames('ANY 1 (n2, n3)');
+      setNames(stage, 'ANY 1 (n2, n3)');
       stage.until('n2 has the row', () => stage.row('n2').syncNeeded > 0);
       stage.run(10_000);
-      setNames(null);
+      setNames(stage, null);
       stage.run(60_000);
       seemsDead(stage, 'n1', standbys);
       writesBesideNext(stage);
@@ -79,5 +100,72 @@ export const emptied: readonly Scenario[] = [
       replacements: withoutHoldAgain,
       shows: /^S1: /,
     },
+  },
+  {
+    name: 'I10 no standby streams, commits hang, and people empty the names while the degraded row gets to nobody',
+    why: 'the newest row promises nothing, but the standbys are elected by the one before',
+    setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
+    play: (stage) =>
+      whileDegrading(stage, () => {
+        stage.run(3000);
+        setNames(stage, '');
+      }),
+    without: byNewestRowAlone,
+  },
+  {
+    name: 'I10 the same, and they are emptied while its worker is started anew',
+    why: 'the next one keeps the epoch, and has never seen other names',
+    setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
+    play: (stage) =>
+      whileDegrading(stage, () => {
+        stage.host('n1').killWorker();
+        setNames(stage, '');
+        stage.run(500);
+        stage.host('n1').startWorker();
+      }),
+    without: {
+      rule: 'names that a worker finds are judged by the rows of its voters',
+      replacements: one('core/sync/altered-names.js', 'return breaksRowOfVoter(k, obs)', 'return false'),
+      shows: /^S[24]: /,
+    },
+  },
+  {
+    name: 'I10 a firewall lets nobody in, people empty the names, and once more when they have come back',
+    why: 'the row that ends sync is on its way by then, and nobody waits for the lease of that master',
+    setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
+    play(stage) {
+      const n1 = stage.server('n1');
+      stage.writeThrough('n1');
+      takesNobody(stage, 'n1');
+      const takesStandbys = takesNoStandby(n1);
+      setNames(stage, '');
+      stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+      stage.run(10_000);
+      setNames(stage, '');
+      stage.run(60_000);
+      stage.host('n1').killWorker();
+      writesBesideNext(stage);
+      Reflect.deleteProperty(n1, 'accept');
+      takesStandbys();
+    },
+    without: byNewestRowAlone,
+  },
+  {
+    name: 'I10 people reset the names to those of their file while the row that adds a member is on that member alone',
+    why: 'commits would go by a node that the R of the majority does not have',
+    setting: { nodes: 5, names: 'ANY 1 (n2)' },
+    play(stage) {
+      stage.writeThrough('n1');
+      for (const name of ['n2', 'n4', 'n5']) stage.stallStream(name);
+      stage.wishNames('ANY 1 (n2, n3)');
+      stage.until('n1 has the row', () => stage.row('n1').syncMembers.length === 2);
+      stage.run(3000);
+      setNames(stage, null);
+      stage.run(60_000);
+      writesOn(stage, ['n1'], 100);
+      stage.powerOff('n1', 'n3');
+      stage.writeThrough(stage.untilAnyMaster(['n2', 'n4', 'n5']));
+    },
+    without: byNewestRowAlone,
   },
 ];
