@@ -72,6 +72,8 @@ export function won(k: Keeper, turn: Turn, e: Election): void {
   k.brokenElections = 0;
   k.leads = true;
   k.role = newMaster(k, promoted ? e.oldMaster : null, promoted ? e.file : undefined);
+  // The names of a row that was just established, whatever the last looks at the others show (altered-names.ts).
+  if (!e.keepEpoch) k.role.safeNames = e.sync?.wished === 0 ? '' : (k.own.obs?.names ?? null);
   if (promoted) {
     k.role.commandRuns = true;
     const newMasterName = k.settings.name;

@@ -2,6 +2,7 @@
 import { meetsSync } from '../election/election-round.js';
 import { linkOf, ownLink } from '../links.js';
 import type { Master } from '../master-state.js';
+import { isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Registry } from '../types.js';
@@ -45,9 +46,16 @@ function asksLess(k: Keeper, { safeNames }: Master, obs: Observation): boolean {
 
 /** Names that were found: people may have set them while no worker ran, or the server did not. */
 function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
-  const rows = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs?.registry ?? []);
-  const ofEpoch = rows.filter(({ epoch }) => epoch === k.registry?.epoch);
-  if (ofEpoch.filter(({ version }) => version === k.registry?.version).length >= neededVotes(k)) return false;
+  const looks = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs ?? []);
+  const ofEpoch = looks
+    .flatMap(({ registry }) => registry ?? [])
+    .filter((row) => row.epoch === k.registry?.epoch);
+  const isLast = (row: Registry | null) => row?.version === k.registry?.version;
+  if (ofEpoch.filter(isLast).length >= neededVotes(k)) return false;
+  // No names keep the promise of an epoch before (I8), and nobody knows that of a row which is not replayed yet.
+  const isUnknown =
+    ofEpoch.length < neededVotes(k) || looks.some((look) => !isLast(look.registry) && !isSettled(look));
+  if (isUnknown && meetsSync(k)) return obs.names !== holdNames;
   return ofEpoch.some((row) => !asksEnough(obs, row.syncNeeded, row.syncMembers));
 }
 

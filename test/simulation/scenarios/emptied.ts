@@ -2,7 +2,7 @@
 import { removeNode, restartWorker, seemsDead, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
-import { takesNoStandby } from './streams.js';
+import { pausesReplay, takesNoStandby } from './streams.js';
 
 const standbys = ['n2', 'n3', 'n4', 'n5'];
 
@@ -13,11 +13,18 @@ function writesBesideNext(stage: Stage): void {
   writesOn(stage, ['n1', next], 15_000);
 }
 
-/** ALTER SYSTEM on n1, and a reload; null = RESET. */
-function setNames(stage: Stage, autoNames: string | null): void {
-  const n1 = stage.server('n1');
-  n1.alterSystem({ autoNames });
-  n1.reload();
+/** ALTER SYSTEM on the master, and a reload; null = RESET. */
+function setNames(stage: Stage, autoNames: string | null, master = 'n1'): void {
+  const server = stage.server(master);
+  server.alterSystem({ autoNames });
+  server.reload();
+}
+
+function emptyWithoutWorker(stage: Stage, master = 'n1'): void {
+  stage.host(master).killWorker();
+  setNames(stage, '', master);
+  stage.run(500);
+  stage.host(master).startWorker();
 }
 
 /** No standby streams, and the degraded row gets to nobody. A minute after what people do then, n1 is lost. */
@@ -116,16 +123,57 @@ export const emptied: readonly Scenario[] = [
     name: 'I10 the same, and they are emptied while its worker is started anew',
     why: 'the next one keeps the epoch, and has never seen other names',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play: (stage) =>
-      whileDegrading(stage, () => {
-        stage.host('n1').killWorker();
-        setNames(stage, '');
-        stage.run(500);
-        stage.host('n1').startWorker();
-      }),
+    play: (stage) => whileDegrading(stage, () => emptyWithoutWorker(stage)),
     without: {
       rule: 'names that a worker finds are judged by the rows of its voters',
       replacements: one('core/sync/altered-names.js', 'return breaksRowOfVoter(k, obs)', 'return false'),
+      shows: /^S[24]: /,
+    },
+  },
+  {
+    name: 'I10 the same, and no standby has replayed the row that switched sync on',
+    why: 'they show a row that promises nothing, and are elected by the last one that they have flushed',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const replays = ['n2', 'n3'].map((name) => pausesReplay(stage.server(name)));
+      stage.wishNames('ANY 1 (n2, n3)');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(2000);
+      whileDegrading(stage, () => {
+        emptyWithoutWorker(stage);
+        stage.run(3000);
+        for (const goOn of replays) goOn();
+      });
+    },
+    without: {
+      rule: 'a voter that has rows yet to replay may have any promise among them',
+      replacements: one('core/sync/altered-names.js', '!isSettled(look)', 'false'),
+      shows: /^S[24]: /,
+    },
+  },
+  {
+    name: 'I8 a new master takes no standby, commits hang, and people empty the names while its worker is started anew',
+    why: 'the next one keeps an epoch that is on no majority, and the others are elected by the one before',
+    setting: { nodes: 3, names: 'FIRST 1 (n2)' },
+    play(stage) {
+      stage.writeThrough('n1');
+      const takesStandbys = takesNoStandby(stage.server('n2'));
+      stage.server('n1').crash('kill -9');
+      stage.untilDecision('n2', 'lease-kept');
+      // Else one of them may just be away for a rejoin, and the claim is for a new epoch.
+      for (const name of ['n1', 'n3']) stage.host(name).killWorker();
+      emptyWithoutWorker(stage, 'n2');
+      stage.run(1000);
+      for (const name of ['n1', 'n3']) stage.host(name).startWorker();
+      stage.run(60_000);
+      writesOn(stage, ['n2'], 100);
+      stage.powerOff('n2');
+      stage.writeThrough(stage.untilAnyMaster(['n1', 'n3']));
+      takesStandbys();
+    },
+    without: {
+      rule: 'names that a worker finds give way to the hold while no majority shows its epoch',
+      replacements: one('core/sync/altered-names.js', 'ofEpoch.length < neededVotes(k)', 'false'),
       shows: /^S[24]: /,
     },
   },
