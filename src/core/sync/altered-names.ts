@@ -23,7 +23,8 @@ export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observat
  * no lease. True while the hold is not back.
  */
 export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, registry: Registry): boolean {
-  const isEstablished = m.establishedVersion === registry.version;
+  // A change knows it first. Its own names, if they show later than their answer came, are no wish of people.
+  const isEstablished = m.establishedVersion === registry.version || m.change?.phase === 'apply';
   if (isEstablished && obs.names === m.safeNames) return false;
   const isEnough = asksEnough(obs, registry.syncNeeded, registry.syncMembers);
   if (isEnough && (isEstablished || !asksLess(k, m, obs))) {
