@@ -68,9 +68,12 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
       await until('the guard has ended the server', () => !server.isRunning());
       const settings = readFileSync(path, 'utf8');
       appendFileSync(path, 'no_such_setting = 1\n');
+      const thawedAt = Date.now();
       worker.thaw();
       try {
         await scene.untilWriting(await scene.untilTakenOver());
+        // A failover may be over before the start has read the file.
+        await worker.untilDecision('server-start-failed', thawedAt);
       } finally {
         writeFileSync(path, settings);
       }
