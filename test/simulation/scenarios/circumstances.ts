@@ -314,3 +314,10 @@ export function standsAlone(stage: Stage, first: string, other: string): void {
     stage.at(first, 'promoting', () => server.unlock(session));
   });
 }
+
+/** ALTER SYSTEM of synchronous_standby_names, and a reload; null = RESET. */
+export function alterNames(stage: Stage, autoNames: string | null, name = 'n1'): void {
+  const server = stage.server(name);
+  server.alterSystem({ autoNames });
+  server.reload();
+}

@@ -1,5 +1,5 @@
 /** The names of a master become empty while others may still be elected by a row with sync in effect, and so wait for no lease (I10, I16). */
-import { removeNode, restartWorker, seemsDead, takesNobody, writesOn } from './circumstances.js';
+import { alterNames, removeNode, restartWorker, seemsDead, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, takesNoStandby } from './streams.js';
@@ -13,16 +13,9 @@ function writesBesideNext(stage: Stage): void {
   writesOn(stage, ['n1', next], 15_000);
 }
 
-/** ALTER SYSTEM on the master, and a reload; null = RESET. */
-function setNames(stage: Stage, autoNames: string | null, master = 'n1'): void {
-  const server = stage.server(master);
-  server.alterSystem({ autoNames });
-  server.reload();
-}
-
 function emptyWithoutWorker(stage: Stage, master = 'n1'): void {
   stage.host(master).killWorker();
-  setNames(stage, '', master);
+  alterNames(stage, '', master);
   stage.run(500);
   stage.host(master).startWorker();
 }
@@ -94,10 +87,10 @@ export const emptied: readonly Scenario[] = [
     play(stage) {
       stage.writeThrough('n1');
       for (const name of ['n3', 'n4', 'n5']) stage.stallStream(name);
-      setNames(stage, 'ANY 1 (n2, n3)');
+      alterNames(stage, 'ANY 1 (n2, n3)');
       stage.until('n2 has the row', () => stage.row('n2').syncNeeded > 0);
       stage.run(10_000);
-      setNames(stage, null);
+      alterNames(stage, null);
       stage.run(60_000);
       seemsDead(stage, 'n1', standbys);
       writesBesideNext(stage);
@@ -115,7 +108,7 @@ export const emptied: readonly Scenario[] = [
     play: (stage) =>
       whileDegrading(stage, () => {
         stage.run(3000);
-        setNames(stage, '');
+        alterNames(stage, '');
       }),
     without: byNewestRowAlone,
   },
@@ -186,10 +179,10 @@ export const emptied: readonly Scenario[] = [
       stage.writeThrough('n1');
       takesNobody(stage, 'n1');
       const takesStandbys = takesNoStandby(n1);
-      setNames(stage, '');
+      alterNames(stage, '');
       stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
       stage.run(10_000);
-      setNames(stage, '');
+      alterNames(stage, '');
       stage.run(60_000);
       stage.host('n1').killWorker();
       writesBesideNext(stage);
@@ -208,7 +201,7 @@ export const emptied: readonly Scenario[] = [
       stage.wishNames('ANY 1 (n2, n3)');
       stage.until('n1 has the row', () => stage.row('n1').syncMembers.length === 2);
       stage.run(3000);
-      setNames(stage, null);
+      alterNames(stage, null);
       stage.run(60_000);
       writesOn(stage, ['n1'], 100);
       stage.powerOff('n1', 'n3');

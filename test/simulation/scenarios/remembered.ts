@@ -2,7 +2,8 @@
 import { handoverIn } from '../../../src/core/plan.js';
 import type { Registry } from '../../../src/core/types.js';
 import { withPause } from '../planned-work-model.js';
-import { askSwitchover, onWrite, writeOften, writesOn } from './circumstances.js';
+import { alterNames, askSwitchover, onWrite, writeOften, writesOn } from './circumstances.js';
+import { withoutHoldAgain } from './emptied.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 import { takesNoStandby } from './streams.js';
@@ -31,7 +32,7 @@ const isBelieved: Without = {
   replacements: [
     ...one('core/own-row.js', '!(rowInDoubt &&', '!(false &&'),
     // The hold would come back once a standby shows that row; what was acknowledged until then is on the master alone.
-    ...one('core/sync/master-sync.js', '|| holdAgain(k, turn, m, obs, registry)', ''),
+    ...withoutHoldAgain,
   ],
   shows: /^S[1-4]: /,
 };
@@ -45,8 +46,7 @@ export const remembered: readonly Scenario[] = [
       const n1 = stage.server('n1');
       stage.run(20_000);
       lockedAfter(stage, (row) => row.syncNeeded > 0);
-      n1.alterSystem({ autoNames: 'ANY 1 (n2, n3)' });
-      n1.reload();
+      alterNames(stage, 'ANY 1 (n2, n3)');
       stage.until('the registry is locked', () => n1.recovery.registryIsLocked);
       diesUnderLock(stage, ['n2', 'n3']);
     },

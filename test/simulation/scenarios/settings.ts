@@ -1,6 +1,7 @@
 /** What people set while all is well, and a fault that comes later: what a worker takes over, and from when on (I1, I10). */
 import { streamConninfo } from '../cluster.js';
 import {
+  alterNames,
   changeNodes,
   mustServe,
   removeNode,
@@ -53,8 +54,7 @@ export const settings: readonly Scenario[] = [
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.run(5000);
-      stage.server('n1').alterSystem({ autoNames: 'ANY 1 (n2, n3, n4, n5)' });
-      stage.server('n1').reload();
+      alterNames(stage, 'ANY 1 (n2, n3, n4, n5)');
       stage.run(60_000);
       splitWithCommit(stage);
     },
@@ -131,8 +131,7 @@ export const settings: readonly Scenario[] = [
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.run(5000);
-      stage.server('n1').alterSystem({ autoNames: 'ANY 2 (n2, n3)' });
-      stage.server('n1').reload();
+      alterNames(stage, 'ANY 2 (n2, n3)');
       stage.untilDecision('n1', 'sync-change', 20_000);
       stage.stallStream('n3');
       const commit = stage.write('n1');
@@ -222,8 +221,7 @@ export const settings: readonly Scenario[] = [
       stage.wishNames('');
       stage.run(30_000);
       for (const autoNames of ['ANY 1 (node2, node3)', 'ANY 1 (n2, n3, n4, n5)']) {
-        stage.server('n1').alterSystem({ autoNames });
-        stage.server('n1').reload();
+        alterNames(stage, autoNames);
         stage.run(60_000);
       }
       splitWithCommit(stage);
@@ -246,8 +244,7 @@ export const settings: readonly Scenario[] = [
       stage.powerOff('n5');
       stage.host('n1').stopWorker();
       stage.run(500);
-      stage.server('n1').alterSystem({ autoNames: 'ANY 1 (n2, n3, n4, n5)' });
-      stage.server('n1').reload();
+      alterNames(stage, 'ANY 1 (n2, n3, n4, n5)');
       stage.run(500);
       stage.host('n1').startWorker();
       stage.run(60_000);
@@ -282,8 +279,7 @@ export const settings: readonly Scenario[] = [
     why: 'where they were set by ALTER SYSTEM only the registry remembers them',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
-      stage.server('n1').alterSystem({ autoNames: 'ANY 1 (n1, n2)' });
-      stage.server('n1').reload();
+      alterNames(stage, 'ANY 1 (n1, n2)');
       stage.run(30_000);
       const { nodes } = stage.row('n1');
       stage.powerOff('n2');

@@ -1,6 +1,7 @@
 /** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
 import { ballotOf } from '../../../src/core/votes/ballot.js';
 import {
+  alterNames,
   resetVotes,
   seemsDead,
   standsAlone,
@@ -48,8 +49,7 @@ export const switchedOff: readonly Scenario[] = [
     play(stage) {
       switchesOffWithOne(stage);
       // As people may do once sync is off.
-      stage.server('n3').alterSystem({ autoNames: null });
-      stage.server('n3').reload();
+      alterNames(stage, null, 'n3');
       votersChangeSides(stage);
     },
     without: {
