@@ -134,5 +134,9 @@ export function finish() {
     console.log(`\nfailed at first, and passed when run again alone:\n${unsteady.join('\n')}`);
   if (failures.length > 0) console.log(`\nfailed:\n${failures.join('\n')}`);
   console.log(`\n${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
+  if (total.passed + total.failed + total.skipped === 0)
+    console.log(
+      'No test has run: PATTERN is a part of the path of a test file, such as "witness". See --help.',
+    );
   process.exit(total.failed === 0 && total.passed > 0 ? 0 : 1);
 }
