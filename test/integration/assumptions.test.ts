@@ -162,3 +162,47 @@ describe('a chain of three servers', { concurrency: false }, () => {
     assert.ok(await isTrue(second, `exists (select from pg_stat_replication where ${seemsAhead})`));
   });
 });
+
+describe('a standby whose replay lags by a file', { concurrency: false }, () => {
+  const servers = new RegistryServers();
+  before(() => servers.create(['n1', 'n2', 'n3', 'n4']));
+  after(() => servers.remove());
+
+  test('P45 after it has met the end of its timeline, it shows no more than its next source has', async () => {
+    const [master, promoted] = [servers.master, servers.get('n2')];
+    const [lagging, behind] = [servers.get('n3'), servers.get('n4')];
+    const position = async (server: TestServer, call: string) =>
+      (await server.query<{ lsn: string }>(`select ${call}::text as lsn`))[0]?.lsn;
+    const untilHas = (server: TestServer, lsn: string | undefined) =>
+      until(`${server.name} has ${lsn}`, () => isTrue(server, `pg_last_wal_receive_lsn() >= '${lsn}'`));
+    const write = async (sql: string) => {
+      await master.query(sql);
+      return position(master, 'pg_current_wal_flush_lsn()');
+    };
+    await lagging.follow(promoted);
+    await lagging.changeSettings({ recovery_min_apply_delay: '1h' });
+    await write('create table confirmed (id int)');
+    await write('select pg_switch_wal()');
+    await untilHas(behind, await write('insert into confirmed values (1)'));
+    await behind.follow(null);
+    const commit = await write('insert into confirmed values (2)');
+    await untilHas(lagging, commit);
+    master.kill();
+    await promoted.query('select pg_promote()');
+    await until('its receiver has met the end', () =>
+      isTrue(lagging, `exists (select from pg_stat_wal_receiver where status = 'waiting')`),
+    );
+    promoted.kill();
+    const follows = lagging.follow(behind);
+    await until('it is pointed', () =>
+      isTrue(lagging, `current_setting('primary_conninfo') ~ '${behind.port}'`),
+    );
+    await lagging.changeSettings({ recovery_min_apply_delay: '0' });
+    await follows;
+    const end = await position(behind, 'pg_last_wal_replay_lsn()');
+    await until('it seems to have replayed all it has', () =>
+      isTrue(lagging, `pg_last_wal_replay_lsn() = '${end}' and pg_last_wal_receive_lsn() = '${end}'`),
+    );
+    assert.deepEqual(await lagging.query('select id from confirmed'), [{ id: 1 }]);
+  });
+});
