@@ -128,7 +128,8 @@ export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   // By a look of this round: what it was before says nothing of a server that was promoted since.
   const link = masterLink(k);
   const seen = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
-  const isStandby = seen !== null && staysStandby(seen, k.registry);
+  // And by its row of that time: the handover may have been called off since, and the server be the master again.
+  const isStandby = seen !== null && staysStandby(seen, k.registry) && staysStandby(seen, seen.registry);
   return isStandby || isGivenUpBy(k, oldMaster);
 }
 

@@ -1,5 +1,6 @@
 /** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
-import { seemsDead, writesOn } from './circumstances.js';
+import { openRequest } from '../../../src/core/plan.js';
+import { askSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -74,6 +75,42 @@ export const betweenLooks: readonly Scenario[] = [
       rule: 'the row of a newer epoch is a sign of life of its master',
       replacements: one('core/lease-trace.js', 'k.seenByPeerAt = k.now;', ';'),
       shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I21 a target sees the master that hands over as a standby, and stands still until that is called off',
+    why: 'the newest row tells of no handover any more, and the look is of the time when there was one',
+    setting: { nodes: 5, names: '' },
+    play(stage) {
+      stage.writeAll();
+      const { server } = stage.host('n1');
+      stage.at('n1', 'handing-over', () => stage.resetStream('n2'));
+      stage.at('n1', 'handover-stopped', () => server.start());
+      askSwitchover(stage, 'n2');
+      stage.run(1000);
+      // A checkpoint may fail.
+      if (stage.decisions('switchover-failed').length > 0) askSwitchover(stage, 'n2', 2);
+      stage.untilDecided('n1', 'handover-stopped');
+      stage.until('n1 is up as a standby', () => server.life === 'up' && server.inRecovery);
+      stage.untilDecision('n2', 'votes-refused');
+      // In its next round n2 has seen n1, and waits for the answer of n5.
+      stage.cut('n2', 'n5');
+      stage.untilDecision('n2', 'handover-received');
+      stage.run(50);
+      stage.host('n2').stallWorker();
+      stage.cut('n1', 'n2');
+      stage.until('the handover is called off', () => openRequest(stage.row('n3')) === null);
+      stage.run(100);
+      const others = ['n2', 'n3', 'n4', 'n5'];
+      stage.cut('n1', others);
+      resetVotes(stage, 'n1', others);
+      stage.host('n2').resumeWorker();
+      stage.run(30_000);
+    },
+    without: {
+      rule: 'a look at the former master is judged by the row that it showed',
+      replacements: one('core/election/voting.js', ' && staysStandby(seen, seen.registry)', ''),
+      shows: /S1/,
     },
   },
 ];
