@@ -121,9 +121,10 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
   const observation = answered(node)?.observation;
   const gone = cluster.nodes.filter(({ look }) => look.kind === 'silent').map(({ voter }) => voter.name);
   const majorityLost = forecast.votes.reachable < forecast.votes.needed;
-  const unfenced = unfencedMaster(cluster);
   // A priority of 0 and a pause keep a node from standing by itself; nothing is lost by its being named.
   const harmless = [neverPromoted(cluster)?.text, pausedText];
+  const isLoss = majorityLost || forecast.blocked_by.some((block) => !harmless.includes(block));
+  const unfenced = unfencedMaster(cluster, isLoss);
   return {
     target: node.voter.name,
     epoch: forecast.epoch,
@@ -134,14 +135,16 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
     awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
     blocked_by: forecast.blocked_by,
     unfenced,
-    needs_acceptance:
-      majorityLost || unfenced !== null || forecast.blocked_by.some((block) => !harmless.includes(block)),
+    needs_acceptance: isLoss || unfenced !== null,
   };
 }
 
-/** As pgkeeper.resume asks on a standby: with synchronous replication in force its commits need nodes that follow the new master. */
-function unfencedMaster({ registry, nodes }: ClusterLook): string | null {
-  if (pauseOf(registry) === null || registry.syncNeeded > 0) return null;
+/**
+ * As pgkeeper.resume asks on a standby: with synchronous replication in force its commits need nodes that follow the new master. Not where
+ * a loss is accepted: it may have those that are given up, or have gone on without any by a row that nobody here has got.
+ */
+function unfencedMaster({ registry, nodes }: ClusterLook, isLoss: boolean): string | null {
+  if (pauseOf(registry) === null || (registry.syncNeeded > 0 && !isLoss)) return null;
   return answered(nodes.find(({ voter }) => voter.name === registry.master)) === null
     ? registry.master
     : null;

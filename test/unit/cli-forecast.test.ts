@@ -178,10 +178,11 @@ test('to name a node of priority 0 is no loss to accept; what else stands agains
   assert.equal(accepted({ failure: gone }), true, 'no majority, and n3 may have what n2 has not');
 });
 
+const pausedNodes = ['n1', 'n2', 'n3'].map((name, i) => ({ ...voterOf(name, i + 1), pause: 'on' as const }));
+
 test('a pause ends with the failover and is no loss to accept, unless its master may take writes unseen', () => {
-  const nodes = ['n1', 'n2', 'n3'].map((name, i) => ({ ...voterOf(name, i + 1), pause: 'on' as const }));
   const outlook = (n1: NodeChanges, of: Parameters<typeof clusterOf>[1] = {}) => {
-    const cluster = clusterOf({ n1 }, { nodes, ...of });
+    const cluster = clusterOf({ n1 }, { nodes: pausedNodes, ...of });
     const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
     const { blocked_by: blocked, unfenced, needs_acceptance: needed } = outlookOf(cluster, node);
     assert.match(blocked.join(), /^the cluster is paused/);
@@ -191,6 +192,12 @@ test('a pause ends with the failover and is no loss to accept, unless its master
   assert.deepEqual(outlook({ failure: gone }), [null, false]);
   assert.deepEqual(outlook({ failure: gone }, off), ['n1', true]);
   assert.deepEqual(outlook({ observation: { inRecovery: true } }, off), [null, false]);
+});
+
+test('a loss that is accepted in a pause warns of the master, though the row here says that sync is on', () => {
+  const cluster = clusterOf({ n1: { failure: gone }, n3: { failure: gone } }, { nodes: pausedNodes });
+  const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
+  assert.equal(outlookOf(cluster, node).unfenced, 'n1');
 });
 
 test('one node above 0, the former master back, or nodes that do not say: nothing of priorities', () => {
