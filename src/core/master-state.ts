@@ -27,16 +27,12 @@ export interface Master {
   establishedVoters: string;
   /** A newer version seen on the own server, on its way to a majority. */
   pending: PendingRow | null;
-  /** A membership or flags write is in flight. */
-  writing: boolean;
   /** synchronous_standby_names of the server's own files when last read; undefined = not read yet. */
   fileWish: string | null | undefined;
   /** The wish in force as text; null = not known yet. */
   wishText: string | null;
   /** The names this worker last set or saw in their place; null = the user's own setting was left alone so far. */
   appliedNames: string | null;
-  /** The last names that kept the promise of every row that others may go by; null = those of the next look. */
-  safeNames: string | null;
   /** Without a mistake: else no names take effect, and the server would not start again. */
   filesWork: boolean;
   refusedWish: string | null;

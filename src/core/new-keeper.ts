@@ -51,6 +51,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     role: { kind: 'starting' },
     leads: false,
     namesInDoubt: true,
+    safeNames: null,
     rowInDoubt: true,
     seenMasterEpoch: -1,
     seenMasterAt: Number.NEGATIVE_INFINITY,

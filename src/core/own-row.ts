@@ -7,6 +7,9 @@ import { seenSince } from './links.js';
 import type { Arrived, Keeper } from './state.js';
 import { writesRow } from './turn.js';
 
+/** A master whose own vote runs out, while the others keep its lease, ends that session and goes on with a new one. */
+export const unanswered = 'the own server took longer for a write than its vote lasts';
+
 export function ingestOwnRow(k: Keeper, { voter, command, answer }: Arrived): void {
   if (voter !== k.settings.name) return;
   const isRead = answer.kind === 'observed' && answer.observation.isRemembered !== true;

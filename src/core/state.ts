@@ -198,6 +198,8 @@ export interface Keeper {
   leads: boolean;
   /** The own server's files may have a hold whose reload got lost, of this worker or the one before. A single walsender may have read it. */
   namesInDoubt: boolean;
+  /** The last names of this reign that kept the promise of every row that others may go by; null = those of the next look. */
+  safeNames: string | null;
   /** A write of the own server's row, by this worker or the one before, may have been committed without an answer (own-row.ts). */
   rowInDoubt: boolean;
   /** Epoch whose master this worker has itself seen writable. */

@@ -22,7 +22,7 @@ function seesEmptyNamesIn(phase: SyncChange['phase']) {
   ownLink(k).session = 'open';
   const master = newMaster(k, null, undefined);
   master.establishedVersion = registry.version - 1;
-  master.wishText = master.appliedNames = master.safeNames = wish;
+  master.wishText = master.appliedNames = k.safeNames = wish;
   master.change = {
     target: { wish, members: ['n2'], needed: 0, wished: 1 },
     path: 'registry-first',

@@ -23,11 +23,9 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     establishedLsn: noLsn,
     establishedVoters: '',
     pending: null,
-    writing: false,
     fileWish,
     wishText: fileWish === undefined ? null : (k.registry?.syncWish ?? null),
     appliedNames: null,
-    safeNames: null,
     holdProven: false,
     filesWork: true,
     refusedWish: null,
@@ -73,7 +71,8 @@ export function won(k: Keeper, turn: Turn, e: Election): void {
   k.leads = true;
   k.role = newMaster(k, promoted ? e.oldMaster : null, promoted ? e.file : undefined);
   // The names of a row that was just established, whatever the last looks at the others show (altered-names.ts).
-  if (!e.keepEpoch) k.role.safeNames = e.sync?.wished === 0 ? '' : (k.own.obs?.names ?? null);
+  const names = e.sync?.wished === 0 ? '' : (k.own.obs?.names ?? null);
+  k.safeNames = e.keepEpoch ? null : names;
   if (promoted) {
     k.role.commandRuns = true;
     const newMasterName = k.settings.name;

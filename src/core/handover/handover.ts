@@ -7,6 +7,7 @@ import type { RequestState } from '../effects.js';
 import type { KeeperEvent } from '../events.js';
 import { observe, ownLink, seenSince } from '../links.js';
 import type { Handover, Master } from '../master-state.js';
+import { unanswered } from '../own-row.js';
 import { doubtPause } from '../pause.js';
 import { openRequest } from '../plan.js';
 import type { Arrived, Keeper } from '../state.js';
@@ -43,8 +44,10 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
     if (request === null) return false;
     m.handover = newHandover(k, request);
     // Asked in another epoch it may be an hour old: nobody waits for it any more.
-    if (request.state !== 'asked' || request.epoch < registry.epoch)
-      conclude(k, turn, m.handover, request, registry);
+    if (request.state !== 'asked' || request.epoch < registry.epoch) {
+      judgeLeftover(k, turn, m.handover, request, registry);
+      if (namesPools(k)) enter(k, m.handover, 'resume');
+    }
   }
   const h = m.handover;
   // Somebody has ended it in the table.
@@ -52,6 +55,10 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
     if (k.poolsPaused !== null) resumePools(k, turn);
     m.handover = null;
     return false;
+  }
+  if (h.sent && isIdle(ownLink(k))) {
+    if (h.phase === 'tell') h.sent = false;
+    else if (h.phase === 'accept' || h.phase === 'mark') fail(k, turn, h, unanswered);
   }
   switch (h.phase) {
     case 'check':
@@ -122,11 +129,6 @@ function fail(k: Keeper, turn: Turn, h: Handover, why: string): void {
 }
 
 /** Left over from before this worker was master, or before it was started: clients may be paused for it. */
-function conclude(k: Keeper, turn: Turn, h: Handover, request: OpenRequest, registry: Registry): void {
-  judgeLeftover(k, turn, h, request, registry);
-  if (namesPools(k)) enter(k, h, 'resume');
-}
-
 function judgeLeftover(k: Keeper, turn: Turn, h: Handover, request: OpenRequest, registry: Registry): void {
   const { name } = k.settings;
   if (request.state === 'handing-over' && request.target === name && registry.epoch > request.epoch) {

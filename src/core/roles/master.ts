@@ -217,7 +217,7 @@ export function ingestMaster(
     noteStreaming(k, m, arrived.answer.observation, arrived.sentAt);
   }
   ingestSync(k, turn, m, arrived);
-  ingestMembership(k, turn, m, arrived);
+  ingestMembership(m, arrived);
 }
 
 /**

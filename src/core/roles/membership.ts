@@ -14,7 +14,7 @@ import { keepsRow } from '../votes/witness.js';
 export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
   const { registry } = k;
   const own = ownLink(k);
-  if (registry === null || m.writing || m.change !== null || !isIdle(own)) return;
+  if (registry === null || m.change !== null || !isIdle(own)) return;
   if (m.pending === null && m.establishedVersion === registry.version) {
     if (!changeVoters(k, turn, m, registry)) writeFlags(k, turn, m, registry);
   } else if (isHeldUp(k, turn, m, registry)) removeVoters(k, turn, m, registry);
@@ -74,14 +74,13 @@ function changeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boo
     return write(
       k,
       turn,
-      m,
       voters.map((voter) => (voter.name === changed.name ? changed : voter)),
     );
   }
   for (const node of registry.nodes) {
     if (voters.some((voter) => voter.name === node.name)) continue;
     const next = [...voters, node];
-    if (has(k, m, node, registry) && carries(k, m, next, registry) && write(k, turn, m, next)) {
+    if (has(k, m, node, registry) && carries(k, m, next, registry) && write(k, turn, next)) {
       note(k, turn, 'voter-added', {
         voter: node.name,
         voters: next.length,
@@ -155,7 +154,7 @@ function removeVoter(k: Keeper, turn: Turn, m: Master, registry: Registry, remov
     return true;
   }
   const next = votersOf(k).filter((voter) => voter.name !== removed.name);
-  if (!carries(k, m, next, registry) || !write(k, turn, m, next)) return false;
+  if (!carries(k, m, next, registry) || !write(k, turn, next)) return false;
   note(k, turn, 'voter-removed', {
     voter: removed.name,
     voters: next.length,
@@ -164,9 +163,8 @@ function removeVoter(k: Keeper, turn: Turn, m: Master, registry: Registry, remov
   return true;
 }
 
-function write(k: Keeper, turn: Turn, m: Master, voters: readonly Voter[]): boolean {
-  m.writing = send(k, turn, ownLink(k), { kind: 'write-voters', voters: voters.map(withoutPlan) });
-  return m.writing;
+function write(k: Keeper, turn: Turn, voters: readonly Voter[]): boolean {
+  return send(k, turn, ownLink(k), { kind: 'write-voters', voters: voters.map(withoutPlan) });
 }
 
 /** What is planned for a node is looked up in the nodes: a copy would be out of date. */
@@ -188,7 +186,6 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
   if (key === m.flagsSent) return;
   if (!send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster: next, syncNames: wished })) return;
   m.flagsSent = key;
-  m.writing = true;
   note(k, turn, 'next-master', { next: next ?? 'nobody' });
 }
 
@@ -211,9 +208,7 @@ function heirsOf(k: Keeper, m: Master, registry: Registry): Heirs {
   };
 }
 
-export function ingestMembership(_k: Keeper, _turn: Turn, m: Master, arrived: Arrived): void {
-  if (arrived.command.kind === 'write-voters' || arrived.command.kind === 'write-flags') {
-    m.writing = false;
-    if (arrived.answer.kind === 'busy') m.flagsSent = '';
-  }
+export function ingestMembership(m: Master, { command, answer }: Arrived): void {
+  if (answer.kind === 'busy' && (command.kind === 'write-voters' || command.kind === 'write-flags'))
+    m.flagsSent = '';
 }

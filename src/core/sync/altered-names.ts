@@ -1,13 +1,16 @@
 /** Names that people set by ALTER SYSTEM on a master, in the place of ours: a new wish, which comes into force step by step like any other. */
 import { meetsSync } from '../election/election-round.js';
-import { linkOf, ownLink } from '../links.js';
+import { linkOf, ownLink, votersOf } from '../links.js';
 import type { Master } from '../master-state.js';
 import { isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
-import { note, send, type Turn } from '../turn.js';
+import { due, note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Registry } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
 import { isSameName, parseStandbyNames } from './standby-names.js';
+
+/** Where no row shows that sync was ever on, names that were found may be those of ever since: the row gets so long to be established. */
+const benefitOfDoubtMs = 5000;
 
 /** Where this worker has set none yet, what shows may be of the one before. */
 export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
@@ -25,24 +28,31 @@ export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observat
 export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, registry: Registry): boolean {
   // A change knows it first. Its own names, if they show later than their answer came, are no wish of people.
   const isEstablished = m.establishedVersion === registry.version || m.change?.phase === 'apply';
-  if (isEstablished && obs.names === m.safeNames) return false;
+  if (isEstablished && obs.names === k.safeNames) return false;
   const isEnough = asksEnough(obs, registry.syncNeeded, registry.syncMembers);
-  if (isEnough && (isEstablished || !asksLess(k, m, obs))) {
-    if (isEstablished || m.safeNames === null) m.safeNames = obs.names;
+  if (isEnough && (isEstablished || !asksLess(k, obs))) {
+    if (isEstablished || k.safeNames === null) k.safeNames = obs.names;
     return false;
   }
   if (isEstablished || !m.filesWork) return false;
+  if (k.safeNames === null && !meetsSync(k) && !due(k, turn, m.since + benefitOfDoubtMs)) return false;
   takeAsWish(k, turn, m, obs);
   send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames });
   return true;
 }
 
 /** The row on its way may promise less than those before it, by which a majority still goes. The names that stood last kept them all. */
-function asksLess(k: Keeper, { safeNames }: Master, obs: Observation): boolean {
-  if (safeNames === null) return breaksRowOfVoter(k, obs);
-  if (obs.names === safeNames || !meetsSync(k)) return false;
-  const before = parseStandbyNames(safeNames);
-  return before.kind === 'parsed' && !asksEnough(obs, before.value.needed, before.value.names);
+function asksLess(k: Keeper, obs: Observation): boolean {
+  if (k.safeNames === null) return breaksRowOfVoter(k, obs);
+  if (obs.names === k.safeNames) return false;
+  const before = parseStandbyNames(k.safeNames);
+  if (before.kind !== 'parsed' || !mayKeepPromise(k, before.value.names)) return false;
+  return !asksEnough(obs, before.value.needed, before.value.names);
+}
+
+/** Told by the names, not by rows: the one that they went by need not show on any voter in hand. */
+function mayKeepPromise(k: Keeper, names: readonly string[]): boolean {
+  return names.some((name) => name === holdNames || votersOf(k).some((one) => isSameName(one.name, name)));
 }
 
 /** Names that were found: people may have set them while no worker ran, or the server did not. */
@@ -53,10 +63,10 @@ function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
     .filter((row) => row.epoch === k.registry?.epoch);
   const isLast = (row: Registry | null) => row?.version === k.registry?.version;
   if (ofEpoch.filter(isLast).length >= neededVotes(k)) return false;
-  // No names keep the promise of an epoch before (I8), and nobody knows that of a row which is not replayed yet.
+  // Nobody knows the promise of a row that is out of sight or not replayed yet, and no names keep that of an epoch before (I8).
   const isUnknown =
-    ofEpoch.length < neededVotes(k) || looks.some((look) => !isLast(look.registry) && !isSettled(look));
-  if (isUnknown && meetsSync(k)) return obs.names !== holdNames;
+    looks.length < votersOf(k).length || looks.some((look) => !isLast(look.registry) && !isSettled(look));
+  if (isUnknown || (ofEpoch.length < neededVotes(k) && meetsSync(k))) return obs.names !== holdNames;
   return ofEpoch.some((row) => !asksEnough(obs, row.syncNeeded, row.syncMembers));
 }
 

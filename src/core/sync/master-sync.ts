@@ -249,7 +249,7 @@ export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): 
     const { names } = arrived.command;
     if (names !== null && names !== holdNames) m.appliedNames = names;
   }
-  if (arrived.command.kind === 'set-names' && answer.kind !== 'busy') m.safeNames = arrived.command.names;
+  if (arrived.command.kind === 'set-names' && answer.kind !== 'busy') k.safeNames = arrived.command.names;
   const before = m.change;
   ingestSyncChange(k, turn, m, arrived);
   // What was seen before the change says nothing any more.

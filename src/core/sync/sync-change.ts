@@ -3,8 +3,9 @@
 import { observe, ownLink } from '../links.js';
 import type { Lsn } from '../lsn.js';
 import type { Master, SyncChange, Wish } from '../master-state.js';
+import { unanswered } from '../own-row.js';
 import type { Arrived, Keeper } from '../state.js';
-import { due, note, send, type Turn, wake } from '../turn.js';
+import { due, isIdle, note, send, type Turn, wake } from '../turn.js';
 import { holdNames } from '../types.js';
 import { tellWitnesses } from '../votes/witness.js';
 import { isConfirmed } from './confirmation.js';
@@ -66,6 +67,11 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
   const { change } = master;
   if (change === null) return;
   const link = ownLink(k);
+  if (change.sent && isIdle(link)) {
+    // The row has been read since, and the names follow whichever stands there. All else can be asked for again.
+    if (change.phase === 'write') return abandon(k, turn, master, unanswered);
+    change.sent = false;
+  }
   const beforeWrite = change.phase === 'hold' || change.phase === 'prove' || change.phase === 'flush';
   if (beforeWrite && k.now - change.since > holdBoundMs)
     return abandon(k, turn, master, `not through in ${holdBoundMs} ms${unprovenText(change)}`);

@@ -33,10 +33,42 @@ function whileDegrading(stage: Stage, peopleAct: () => void): void {
   takesStandbys();
 }
 
+/** Commits hang, and people empty the names: that is their wish. They do so again while the row that ends sync gets to nobody. */
+function emptiesTwice(stage: Stage, again = () => alterNames(stage, '')): void {
+  alterNames(stage, '');
+  stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+  stage.run(10_000);
+  again();
+  stage.run(60_000);
+}
+
+/** Sync is switched on while no standby replays; then none streams. */
+function endsUnreplayedSync(stage: Stage, again?: () => void): void {
+  const replays = standbys.map((name) => pausesReplay(stage.server(name)));
+  stage.wishNames('ANY 1 (n2, n3)');
+  stage.untilDecision('n1', 'sync-changed');
+  stage.run(2000);
+  stage.writeThrough('n1');
+  const takesStandbys = takesNoStandby(stage.server('n1'));
+  takesNobody(stage, 'n1');
+  emptiesTwice(stage, again);
+  for (const goOn of replays) goOn();
+  stage.host('n1').killWorker();
+  writesBesideNext(stage);
+  Reflect.deleteProperty(stage.server('n1'), 'accept');
+  takesStandbys();
+}
+
 const byNewestRowAlone = {
   rule: 'while a row is on its way no names ask for less than those before',
-  replacements: one('core/sync/altered-names.js', '!asksLess(k, m, obs)', 'true'),
+  replacements: one('core/sync/altered-names.js', '!asksLess(k, obs)', 'true'),
   shows: /^S[124]: /,
+};
+
+const byRowsThatShow = {
+  rule: 'names that mean a voter may keep a promise, whatever rows show',
+  replacements: one('core/sync/altered-names.js', '!mayKeepPromise(k, before.value.names)', '!meetsSync(k)'),
+  shows: /^S1: /,
 };
 
 /** The core that leaves the names alone while a row is on its way. */
@@ -208,5 +240,72 @@ export const emptied: readonly Scenario[] = [
       stage.writeThrough(stage.untilAnyMaster(['n2', 'n4', 'n5']));
     },
     without: byNewestRowAlone,
+  },
+  {
+    name: 'I10 people empty the names twice, and the only other voter in hand never got the row that switched sync on',
+    why: 'that row is established on the master and on a node that is cut off, which is elected by it and waits for no lease',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.stallStream('n3');
+      stage.wishNames('FIRST 1 (n2)');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(2000);
+      stage.writeThrough('n1');
+      const takesStandbys = takesNoStandby(stage.server('n1'));
+      stage.cut('n1', 'n2');
+      emptiesTwice(stage);
+      seemsDead(stage, 'n1', ['n2', 'n3']);
+      stage.writeThrough(stage.untilAnyMaster(['n2', 'n3']));
+      writesOn(stage, ['n1', 'n2'], 15_000);
+      takesStandbys();
+    },
+    without: byRowsThatShow,
+  },
+  {
+    name: 'I10 people empty the names twice, and no standby has replayed the row that switched sync on',
+    why: 'no row that shows wishes sync, and the standbys are elected by the last one that they have flushed',
+    setting: { nodes: 5, names: '' },
+    play: (stage) => endsUnreplayedSync(stage),
+    without: byRowsThatShow,
+  },
+  {
+    name: 'I10 people empty the names twice, the second time while the worker is started anew',
+    why: 'the next one finds empty names, and no row that wishes sync',
+    setting: { nodes: 5, names: '' },
+    play: (stage) => endsUnreplayedSync(stage, () => emptyWithoutWorker(stage)),
+    without: {
+      rule: 'rows that are not replayed may wish sync though none that shows does',
+      replacements: one(
+        'core/sync/altered-names.js',
+        'if (isUnknown ||',
+        'if ((isUnknown && meetsSync(k)) ||',
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I10 a worker finds emptied names, and the only standby with the row before is lost right after its claim',
+    why: 'the voter that is left shows an older row, which promises nothing; sync is wished all the while',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.stallStream('n3');
+      stage.wishNames('FIRST 1 (n2)');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(2000);
+      whileDegrading(stage, () => {
+        stage.at('n1', 'lease-kept', () => {
+          stage.endSessionOn('n2', 'n1');
+          stage.cluster.world.after(0.01, () => stage.host('n1').stallWorker());
+          stage.cluster.world.after(5, () => stage.cut('n1', 'n2'));
+          stage.cluster.world.after(50, () => stage.host('n1').resumeWorker());
+        });
+        emptyWithoutWorker(stage);
+      });
+    },
+    without: {
+      rule: 'a voter that is out of sight may have any promise',
+      replacements: one('core/sync/altered-names.js', 'looks.length < votersOf(k).length', 'false'),
+      shows: /^S[24]: /,
+    },
   },
 ];

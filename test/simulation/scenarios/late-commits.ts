@@ -1,6 +1,9 @@
 /** Commits of the worker that are later than it thinks: one that goes on when its session is gone, one that waits for others. */
-import { comesBack, degrade, writeOften } from './circumstances.js';
+import { openRequest } from '../../../src/core/plan.js';
+import type { ReasonCode } from '../../../src/core/reasons.js';
+import { askSwitchover, comesBack, degrade, removeNodes, writeOften } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
+import type { Stage } from './stage.js';
 
 const alwaysNotifies: Without = {
   rule: 'the registry is written without NOTIFY under hold, and while somebody waits with one',
@@ -10,6 +13,27 @@ const alwaysNotifies: Without = {
   },
   shows: /n2 is master|n1 decides went-async/,
 };
+
+const shortLease = { nodes: 3, names: 'ANY 1 (n2, n3)', settings: { leaseTtlMs: 1000 } };
+
+/** The row that n1 writes by that decision is flushed for longer than `shortLease`. */
+function outlastsOwnVote(stage: Stage, decision: ReasonCode): void {
+  const server = stage.server('n1');
+  stage.at('n1', decision, () => {
+    server.diskMs = 1500;
+  });
+  stage.until('the row is being flushed', () => server.diskMs === 1500 && server.committing !== null);
+  server.diskMs = 0;
+  stage.run(10_000);
+}
+
+function waitsForAnswer(file: string, test: string, shows: RegExp): Without {
+  return {
+    rule: 'what was asked on a session that has ended is not waited for',
+    replacements: one(file, test, 'false'),
+    shows,
+  };
+}
 
 export const lateCommits: readonly Scenario[] = [
   {
@@ -61,5 +85,37 @@ export const lateCommits: readonly Scenario[] = [
       stage.until('the commit is acknowledged', () => commit.acknowledged, 1000);
     },
     without: alwaysNotifies,
+  },
+  {
+    name: 'I25 the own vote runs out while the row of a change is flushed, and the others keep the lease',
+    why: 'the worker ends that session itself, nobody answers what was asked on it, and commits are held',
+    setting: shortLease,
+    play(stage) {
+      stage.wishNames('ANY 2 (n2, n3)');
+      outlastsOwnVote(stage, 'sync-change');
+      stage.writeThrough('n1');
+    },
+    without: waitsForAnswer('core/sync/sync-change.js', 'change.sent && isIdle(link)', /n1 acknowledges/),
+  },
+  {
+    name: 'I25 the same with the row of a switchover',
+    why: 'its request would stay open, and no other one is taken meanwhile',
+    setting: shortLease,
+    play(stage) {
+      askSwitchover(stage, 'n2');
+      outlastsOwnVote(stage, 'switchover-started');
+      stage.until('the request is ended', () => openRequest(stage.row('n1')) === null);
+    },
+    without: waitsForAnswer('core/handover/handover.js', 'h.sent && isIdle(ownLink(k))', /request is ended/),
+  },
+  {
+    name: 'I25 the same with the row that removes a voter',
+    why: 'the next one has to be removed all the same',
+    setting: { ...shortLease, nodes: 5 },
+    play(stage) {
+      removeNodes(stage, 'n4', 'n5');
+      outlastsOwnVote(stage, 'voter-removed');
+      stage.until('three voters are left', () => stage.row('n1').voters.length === 3);
+    },
   },
 ];
