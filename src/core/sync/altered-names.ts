@@ -9,7 +9,7 @@ import { holdNames, type Observation, type Registry } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
 import { isSameName, parseStandbyNames } from './standby-names.js';
 
-/** Where no row shows that sync was ever on, names that were found may be those of ever since: the row gets so long to be established. */
+/** Where no row shows that sync was ever on, empty names may always have been so: the row gets so long to be established. */
 const benefitOfDoubtMs = 5000;
 
 /** Where this worker has set none yet, what shows may be of the one before. */
@@ -35,7 +35,9 @@ export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, re
     return false;
   }
   if (isEstablished || !m.filesWork) return false;
-  if (k.safeNames === null && !meetsSync(k) && !due(k, turn, m.since + benefitOfDoubtMs)) return false;
+  const isMereDoubt = k.safeNames === null && !meetsSync(k);
+  // Names that no row has would be lost under the hold.
+  if (isMereDoubt && (obs.names !== '' || !due(k, turn, m.since + benefitOfDoubtMs))) return false;
   takeAsWish(k, turn, m, obs);
   send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames });
   return true;

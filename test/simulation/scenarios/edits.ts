@@ -1,9 +1,30 @@
 /** People edit the files of servers, and make mistakes: all goes on, and no commit is lost in a cut that comes later (I10, I25). */
 import { streamConninfo } from '../cluster.js';
-import { mustServe } from './circumstances.js';
+import { alterNames, changeNodes, mustServe, restartWorker } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
-import { splitWithCommit } from './settings.js';
+import { barmanStreams, splitWithCommit } from './settings.js';
 import type { Stage } from './stage.js';
+import { pausesReplay } from './streams.js';
+
+/** Standbys lag and lose their streams, so that a row of people gets to nobody. `restart` is of the master's worker. Then all is well again. */
+function restartsBesideLaggards(stage: Stage, standbys: readonly string[], restart: () => void): void {
+  const replays = standbys.map((name) => pausesReplay(stage.server(name)));
+  stage.writeThrough('n1');
+  stage.run(200);
+  for (const name of standbys) stage.resetStream(name);
+  changeNodes(stage, (nodes) => nodes);
+  stage.run(500);
+  restart();
+  stage.run(30_000);
+  for (const goOn of replays) goOn();
+  stage.run(60_000);
+}
+
+const forgetsNames = {
+  rule: 'names of people do not give way to the hold where no row tells of sync',
+  replacements: one('core/sync/altered-names.js', "obs.names !== '' || ", ''),
+  shows: /are in force|sync is on/,
+};
 
 function setConninfo(stage: Stage, name: string, primaryConninfo: string): void {
   stage.server(name).alterSystem({ primaryConninfo });
@@ -119,5 +140,36 @@ export const edits: readonly Scenario[] = [
       ),
       shows: /^S[24]: |master/,
     },
+  },
+  {
+    name: 'I25 names by ALTER SYSTEM ask for a receiver, and the worker is started anew while no standby gets the last row',
+    why: 'the hold would take their place, and the claim that follows reset it: commits wait for that receiver no more',
+    setting: { nodes: 6, names: '' },
+    play(stage) {
+      barmanStreams(stage);
+      alterNames(stage, 'barman');
+      stage.run(30_000);
+      restartsBesideLaggards(stage, ['n2', 'n3', 'n4', 'n5'], () => restartWorker(stage));
+      stage.expect(
+        'the names of people are in force',
+        stage.server('n1').configuration.autoNames === 'barman',
+      );
+    },
+    without: forgetsNames,
+  },
+  {
+    name: 'I25 the same with names of nodes, which people set while no worker runs',
+    why: 'the worker has told of that wish, and sync would stay off',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      restartsBesideLaggards(stage, ['n2', 'n3'], () => {
+        stage.host('n1').killWorker();
+        alterNames(stage, 'ANY 1 (n2, n3)');
+        stage.run(200);
+        stage.host('n1').startWorker();
+      });
+      stage.expect('sync is on', stage.row('n1').syncNeeded === 1);
+    },
+    without: forgetsNames,
   },
 ];
