@@ -16,7 +16,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
   },
   {
     name: 'clients that somebody else paused are not resumed',
-    replacements: one('core/handover/handover.js', "if (namesPools(k))\n        enter(k, h, 'resume');", ''),
+    replacements: one('core/handover/handover.js', "enter(k, m.handover, 'resume');", ';'),
     caughtBy: ['L1'],
     nodes: 3,
     kinds: ['kill-worker', 'crash-server', 'power-off'],
