@@ -95,7 +95,8 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
     abandon(k, turn, e, handed ? Math.min(handedPauseMs, pauseMs) : pauseMs);
     return true;
   }
-  e.leaseIsOver = k.registry?.syncNeeded === 0;
+  // Only a wait stays true. That it has let go may rest on a vote that was reset since: asked again when every vote has answered.
+  e.leaseIsOver = k.registry?.syncNeeded === 0 && Number.isFinite(silentAt);
   return false;
 }
 

@@ -161,11 +161,11 @@ export const handovers: readonly Scenario[] = [
     },
     without: {
       rule: 'in a handover only a fenced standby has let go',
-      replacements: one(
-        'core/election/election-round.js',
-        '(obs.fenced || handoverIn(registry) === null)',
-        'true',
-      ),
+      // Asked again in the freeze, that session is over in this play.
+      replacements: [
+        ...one('core/election/election-round.js', '(obs.fenced || handoverIn(registry) === null)', 'true'),
+        ...one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
+      ],
       shows: /S1/,
     },
   },
