@@ -145,9 +145,8 @@ async function keepRunning(cluster: TestCluster): Promise<void> {
   print(`and in another shell:`);
   print(`  ${ownProgram()} status --watch -d "${conninfos[0]}"`);
   print(`  ${ownProgram()} explain -d "${conninfos[0]}"`);
-  print(
-    `  kill -9 $(head -1 ${cluster.folder}/n*/data/postmaster.pid | grep -E '^[0-9]+$' | head -1)   # a server dies`,
-  );
+  for (const { name, server } of cluster.nodes)
+    print(`  kill -9 $(head -1 ${server.dataDirectory}/postmaster.pid)   # ${name} dies`);
   await new Promise(() => setInterval(() => undefined, 60_000));
 }
 

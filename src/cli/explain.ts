@@ -42,7 +42,9 @@ export function linesOf(forecast: Forecast): readonly string[] {
         ` ${item(`${place ?? '-'}  ${name}: ${place === null ? 'not promoted, ' : ''}${reason}`)}`,
     ),
     '',
-    item(`Votes: ${votes.reachable} of ${votes.voters} would be there, ${votes.needed} are needed.`),
+    item(
+      `Votes: ${votes.reachable} of ${votes.voters} would be there, ${votes.needed} ${votes.needed === 1 ? 'is' : 'are'} needed.`,
+    ),
     item(`Acknowledged commits: ${commitsText(forecast)}`),
     // What stands against a promotion blocks nothing while there is a master.
     ...forecast.blocked_by.map((block) =>
@@ -80,5 +82,5 @@ function commitsText({ commits, master }: Forecast): string {
     return 'synchronous replication is off, so what only the master has would be lost with it.';
   if (sync === 'degraded')
     return `synchronous replication is degraded: until a wished standby is back only ${master ?? 'the last master'} has all of them.`;
-  return `each is on at least ${needed} of R = {${members.join(', ')}}. ${must} of R must be there for a promotion, ${present} would be.`;
+  return `each is on at least ${needed} of {${members.join(', ')}}. ${must} of these must be there for a promotion, ${present} would be.`;
 }

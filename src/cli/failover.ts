@@ -48,6 +48,8 @@ interface Outlook {
   readonly blocked_by: readonly string[];
   /** A master out of sight that nobody has fenced, because of a pause, and that may acknowledge commits without the others. */
   readonly unfenced: string | null;
+  /** Synchronous replication is wished, and no other node answers: it ends, or is degraded. */
+  readonly loses_sync: boolean;
   readonly needs_acceptance: boolean;
 }
 
@@ -120,6 +122,7 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
   const forecast: Forecast = forecastOf(cluster);
   const observation = answered(node)?.observation;
   const gone = cluster.nodes.filter(({ look }) => look.kind === 'silent').map(({ voter }) => voter.name);
+  const others = cluster.nodes.filter((other) => other !== node && other.voter.kind === 'node');
   const majorityLost = forecast.votes.reachable < forecast.votes.needed;
   // A priority of 0 and a pause keep a node from standing by itself; nothing is lost by its being named.
   const harmless = [neverPromoted(cluster)?.text, pausedText];
@@ -135,6 +138,7 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
     awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
     blocked_by: forecast.blocked_by,
     unfenced,
+    loses_sync: cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null),
     needs_acceptance: isLoss || unfenced !== null,
   };
 }
@@ -171,6 +175,8 @@ function linesOf(outlook: Outlook): readonly string[] {
     lines.push(
       `No majority: ${gone.join(', ')} would be taken out of the cluster. They must never start again with their old data while they cannot reach ${target}: a majority of them would be a cluster of its own.`,
     );
+  if (outlook.loses_sync)
+    lines.push(`No standby is left: new commits would be on ${target} alone, until there is one again.`);
   return lines.map((line) => wrapped(line, '  '));
 }
 

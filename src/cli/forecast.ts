@@ -25,6 +25,7 @@ import { failureText } from './failure-text.js';
 import { neverPromoted } from './never-promoted.js';
 import { formatBytes } from './output.js';
 import { quorumOf, twoNodesText } from './quorum-look.js';
+import { wayOutOf } from './way-out.js';
 
 export interface Place {
   readonly name: string;
@@ -132,7 +133,7 @@ export function forecastOf(cluster: ClusterLook): Forecast {
       .map((node) => placeOf(cluster, node, active, registry))
       .sort((a, b) => (a.place ?? 1000) - (b.place ?? 1000)),
     blocked_by: blocked,
-    way_out: first === undefined ? (neverPromoted(cluster)?.mend ?? null) : null,
+    way_out: wayOutOf(cluster, first?.name, !masterAlive && (here.size < votes.needed || !verdict.satisfied)),
     votes,
     commits,
     outage: first === undefined ? null : outageOf(cluster, first, active.length),

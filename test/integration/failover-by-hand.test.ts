@@ -74,6 +74,7 @@ describe('failover by hand', { concurrency: false }, () => {
       ...onLast(),
     ]);
     assert.equal(done.code, 0, done.err);
+    assert.match(done.err, /No standby is left: new commits would be on n3 alone/);
     assert.match(done.out, /n3 is master/);
     const { server, worker } = three.node('n3');
     const after = await registryOf(three.node('n3'));

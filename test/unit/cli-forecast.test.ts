@@ -62,6 +62,15 @@ test('one standby lost: no majority and missing commits both block', () => {
   assert.doesNotMatch(text, /writes again within/, 'nobody would take over');
 });
 
+test('without a master and a majority it says what an operator can do, and not where an election will do', () => {
+  const lost = { failure: gone } as const;
+  assert.match(
+    textOf(forecastOf(clusterOf({ n1: lost, n2: lost }))),
+    /Way out: .* pgkeeper failover n3 --dry-run/,
+  );
+  assert.equal(forecastOf(clusterOf({ n1: lost })).way_out, null);
+});
+
 test('a lost member of R is awaited, and so is the last master, whose data have every acknowledged commit', () => {
   const lost = { failure: gone } as const;
   const both = forecastOf(clusterOf({ n1: lost, n2: lost }));
@@ -85,11 +94,11 @@ test('what is said of acknowledged commits follows the mode of replication, with
     linesOf(forecastOf(clusterOf({}, of)))
       .join('\n')
       .replace(/\s+/g, ' ');
-  assert.match(said({}), /commits: each is on at least 1 of R = \{n2, n3\}\. 2 of R must be there/);
+  assert.match(said({}), /commits: each is on at least 1 of \{n2, n3\}\. 2 of these must be there/);
   for (const syncMembers of [['n2', 'n3'], []]) {
     const degraded = said({ syncNeeded: 0, syncMembers });
     assert.match(degraded, /degraded: until a wished standby is back only n1 has all of them\./);
-    assert.doesNotMatch(degraded, /replication is off|of R must be there/);
+    assert.doesNotMatch(degraded, /replication is off|of these must be there/);
   }
   const none = { syncWished: 0, syncNeeded: 0, syncMembers: [] };
   assert.match(said(none), /replication is off/);

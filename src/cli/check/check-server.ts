@@ -184,7 +184,7 @@ function unknownNames(facts: ServerFacts, wish: string, context: ServerContext):
       'warning',
       facts,
       'synchronous_standby_names',
-      `synchronous_standby_names names ${unknown.map((name) => `"${name}"`).join(', ')}, which is no registered node`,
+      `synchronous_standby_names names ${unknown.map((name) => `"${name}"`).join(', ')}, which ${unknown.length === 1 ? 'is no registered node' : 'are no registered nodes'}`,
       'register it (pgkeeper add-node), or take it out of synchronous_standby_names and reload',
     ),
   ];
