@@ -78,7 +78,7 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   const session = await connect(node.voter.conninfo);
   try {
     await lendWord(session.client, {
-      endsPause: pauseOf(cluster.registry) !== null,
+      pausedVersion: pauseOf(cluster.registry) === null ? null : cluster.registry.version,
       target,
       acceptLoss: options.acceptDataLoss === true,
       timeoutMs: timeout.ms,
@@ -185,8 +185,8 @@ const lookEveryMs = 200;
 export interface Word {
   readonly target: string;
   readonly acceptLoss: boolean;
-  /** The cluster is paused. */
-  readonly endsPause?: boolean;
+  /** Of the row that the operator was told of, where the cluster is paused. */
+  readonly pausedVersion: number | null;
   readonly timeoutMs: number;
   /** Of the last master. */
   readonly epoch: number;
@@ -195,14 +195,7 @@ export interface Word {
 /** Holds the word until the node is master. Nothing is done any more once this session is gone. */
 export async function lendWord(client: pg.Client, word: Word): Promise<void> {
   const { target, timeoutMs } = word;
-  // What pgkeeper.resume takes on a standby. That function would send us to a former master that is back as a standby.
-  if (word.endsPause)
-    await queryWithDeadline(
-      client,
-      `select pg_try_advisory_lock_shared($1, ${resumeLockObject}) from pgkeeper.cluster_state`,
-      [resumeLockClass],
-      answerBoundMs(performance.now() + timeoutMs),
-    );
+  if (word.pausedVersion !== null) await overrulePause(client, word);
   const until = performance.now() + timeoutMs;
   let isGiven = false;
   for (let shown = ''; ; ) {
@@ -220,6 +213,25 @@ export async function lendWord(client: pg.Client, word: Word): Promise<void> {
       );
     await delay(lookEveryMs);
   }
+}
+
+/**
+ * Takes what pgkeeper.resume takes on a standby; that function would send us to a former master that is back as a standby. Not on a row that
+ * was replayed while the operator thought: it may have ended synchronous replication, and nobody has warned of the master then.
+ */
+async function overrulePause(client: pg.Client, { target, pausedVersion, timeoutMs }: Word): Promise<void> {
+  const { rows } = await queryWithDeadline(
+    client,
+    `select pg_try_advisory_lock_shared($1, ${resumeLockObject}) from pgkeeper.cluster_state where version <= $2`,
+    [resumeLockClass, pausedVersion],
+    answerBoundMs(performance.now() + timeoutMs),
+  );
+  if (rows.length === 0)
+    throw new CommandFailure(
+      exitCodes.refused,
+      `the registry on ${target} has changed meanwhile; nothing was done`,
+      ['Run the command again: it may have more to tell.'],
+    );
 }
 
 interface TargetLook {

@@ -46,7 +46,7 @@ test('the wait for a vote ends in time', hanging, async () => {
 });
 
 test('the word of a failover is taken back in time, whoever has given it before', hanging, async () => {
-  const word = { target: 'n2', acceptLoss: false, timeoutMs: 1000, epoch: 3 };
+  const word = { target: 'n2', acceptLoss: false, timeoutMs: 1000, epoch: 3, pausedVersion: null };
   const look = (given: boolean): Answer => [{ given, master: false, state: 'standby:blocked' }];
   const silent = await clientOf(await serverWith(thenSilent(/lock/, look(true))));
   await assert.rejects(lendWord(silent, word), /n2 is not master after 1 s \(silent\)/);
