@@ -35,9 +35,18 @@ export async function tryVote(session: SessionContext, knownMs: number): Promise
   );
   // The usual answer of an election, some hundred times a second: nothing to look at, and nothing to give back.
   if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, workers: [] };
-  const values = [key, `^${prefix}(.*)$`, Math.round(recentlyUsedMs(ttlMs)), Math.round(knownMs)];
+  const values = [
+    key,
+    `^${prefix}(.*)$`,
+    Math.round(recentlyUsedMs(ttlMs)),
+    Math.round(knownMs),
+    session.applicationName(),
+  ];
   const facts = await factsOfVote(session, values);
-  const granted = facts?.holders === 1 && (witness !== null || (await isInForce(session)));
+  const left = facts?.holders === 1 ? facts.left : [];
+  if (left.length > 0) await client.query('select pg_terminate_backend(unnest($1::int[]))', [left]);
+  const granted =
+    facts?.holders === 1 && left.length === 0 && (witness !== null || (await isInForce(session)));
   if (!granted) await giveBack(session);
   const workers = (facts?.sessions ?? []).filter(({ lives }) => lives).map(({ name }) => name);
   return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), workers };
@@ -46,6 +55,11 @@ export async function tryVote(session: SessionContext, knownMs: number): Promise
 interface Facts {
   readonly holders: number;
   readonly age: string;
+  /**
+   * Pids of earlier sessions that ended on this worker's side alone. Without the lock, they would tell the next holder that it has let go (I21): so it
+   * ends them, and has the vote only when they are gone.
+   */
+  readonly left: readonly number[];
   /** Of workers: old ones that were used just now. */
   readonly sessions: readonly { readonly name: string; readonly lives: boolean }[] | null;
 }
@@ -55,6 +69,10 @@ const factsSql = `with ${activitySql}
       where l.locktype = 'advisory' and l.granted and l.objsubid = 1
         and (l.classid::bigint << 32) | l.objid::bigint = coalesce($1::bigint, c.system_identifier)) as holders,
     extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000 as age,
+    array(select a.pid from pg_stat_activity a
+      where a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())
+        and pg_get_userbyid(a.usesysid) = current_user and octet_length(a.application_name) < 63
+        and substring(a.application_name from $2) = substring($5::text from $2)) as left,
     (select json_agg(json_build_object('name', w.name, 'lives', (a.wait_event = 'ClientRead' or a.state = 'active') is true))
       from pg_stat_activity a, substring(a.application_name from $2) as w(name)
       where w.name is not null and pg_get_userbyid(a.usesysid) = current_user and octet_length(a.application_name) < 63

@@ -7,6 +7,7 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
+import { lendWord } from '../../src/cli/failover.js';
 import { resumeLockClass } from '../../src/postgres/operator-lock.js';
 import { until } from '../../src/testbed/until.js';
 import { RegistryServers } from '../support/registry-servers.js';
@@ -139,6 +140,15 @@ describe('a vote', { concurrency: false }, () => {
     assert.deepEqual(await workers(600_000), []);
   });
 
+  test('is had only when the sessions that its worker has left behind are gone, and those of others stay (I21)', async () => {
+    const [lost, other] = [await sessionTo('n1', 'n2'), await sessionTo('n1', 'n22')];
+    const next = await sessionTo('n1', 'n2');
+    assert.equal(await next.isGranted(), false);
+    await until('it has the vote', () => next.isGranted());
+    assert.equal((await lost.ask({ kind: 'renew' })).kind, 'session-lost');
+    assert.deepEqual(await other.answer({ kind: 'renew' }), { kind: 'renewed' });
+  });
+
   test('shows as used just now where the server does not track activities (I21)', async () => {
     await servers.master.changeSettings({ track_activities: 'off' });
     await until('new sessions go by it', async () => {
@@ -216,6 +226,12 @@ test('for a promotion clients at work are ended, but no idle one, and no operato
   await session.answer({ kind: 'end-sessions' });
   await assert.rejects(busy.query('select'));
   for (const client of [idle, failover, resume]) await client.query('select');
+});
+
+test('the word of a failover ends no pause of a row that is newer than what the operator was told (I29)', async () => {
+  const word = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
+  await assert.rejects(lendWord(await clientOf('n2'), word), /has changed meanwhile/);
+  assert.equal(await lockCount('n2'), 0);
 });
 
 describe('a standby whose master is gone', { concurrency: false }, () => {

@@ -28,6 +28,7 @@ export type Mistake =
   | 'handover-unmarked'
   | 'holders-uncounted'
   | 'ending-sessions-count'
+  | 'left-sessions-stay'
   | 'error-keeps-session'
   | 'looks-read-node-info';
 

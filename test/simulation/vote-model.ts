@@ -25,12 +25,22 @@ export function* tryVote(session: Session, host: Host, knownMs: number): Generat
     throw new StatementFailure('speaks', 'canceling statement due to statement timeout');
   }
   const isOnlyHolder = server.locks.size === 1 || host.mistakes.has('holders-uncounted');
-  const granted = got && isOnlyHolder && isInForce(session);
+  const left = got && isOnlyHolder && !host.mistakes.has('left-sessions-stay') ? leftBehind(session) : [];
+  for (const other of left) server.endSession(other, 'cut', 'ended by its worker');
+  const granted = got && isOnlyHolder && left.length === 0 && isInForce(session);
   if (!granted) {
     yield null;
     yield* giveBack(session);
   }
   return { kind: 'vote', granted, birthAgeMs, workers: workersAtWork(session, host, knownMs) };
+}
+
+/** Those that its worker has lost, of which the voter has not heard. */
+function leftBehind(session: Session): readonly Session[] {
+  const all = [...session.server.sessions];
+  return all
+    .slice(0, all.indexOf(session))
+    .filter(({ kind, owner }) => kind === 'worker' && owner === session.owner);
 }
 
 /** Those with a session there that is `knownMs` old and was used just now. */

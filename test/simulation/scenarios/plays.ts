@@ -16,6 +16,7 @@ import { handovers } from './handovers.js';
 import { hearsay } from './hearsay.js';
 import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
+import { leftSessions } from './left-sessions.js';
 import { liveness } from './liveness.js';
 import { locks } from './locks.js';
 import { missingWal } from './missing-wal.js';
@@ -98,6 +99,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'between-looks': betweenLooks,
   'former-witness': formerWitness,
   hearsay,
+  'left-sessions': leftSessions,
   emptied,
   'slow-replay': slowReplay,
 };
