@@ -37,7 +37,7 @@ test('a run that breaks a rule is shrunk to one that breaks the same rule with f
   const mutation = mutationNamed('majority is one less');
   const mutated = await mutatedCore(replacementsOf(mutation));
   try {
-    for (let seed = 1; seed <= 60; seed++) {
+    for (const seed of [...(mutation.seeds ?? []), ...Array.from({ length: 60 }, (_, i) => i + 1)]) {
       const options = { ...optionsFor(mutation, seed), workerClass: mutated.workerClass };
       const whole = run({ ...options, stopAtFirst: true });
       const rule = whole.violations[0]?.rule;
