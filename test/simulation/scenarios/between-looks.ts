@@ -1,33 +1,8 @@
 /** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
 import { openRequest } from '../../../src/core/plan.js';
-import { askSwitchover, resetVotes, seemsDead, takesNobody, writesOn } from './circumstances.js';
+import { askSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
-import { takesNoStandby } from './streams.js';
-
-/** n1 leaves n2 and n3 their votes for 5 s, then n4. n2 stands just then, and gets that of n5 late. */
-function takesVotesInTurn(stage: Stage): void {
-  const holder = (voter: string) => [...stage.server(voter).locks.values()][0]?.owner;
-  stage.until('n1 leaves n3 its vote', () => holder('n3') !== 'n1');
-  const takenBackAt = stage.now + 5000;
-  stage.run(1500);
-  // The stall only times its next round.
-  stage.untilDecision('n2', 'master-suspected');
-  stage.run(50);
-  stage.host('n2').stallWorker();
-  stage.run(Math.max(0, takenBackAt - 200 - stage.now));
-  stage.host('n2').resumeWorker();
-  stage.until('n2 has the vote of n3', () => holder('n3') === 'n2', 200);
-  stage.run(20);
-  stage.cut('n2', 'n3');
-  stage.endSessionOn('n3', 'n2');
-  stage.cut('n2', 'n5');
-  stage.untilDecision('n2', 'votes-held', 1000);
-  stage.cut('n1', ['n2', 'n4', 'n5']);
-  stage.endSessionOn('n5', 'n1');
-  stage.heal('n2', 'n5');
-  writesOn(stage, ['n1', 'n2'], 20_000);
-}
 
 /** n1 crashes and is cut off. While n2 waits for its lease it reaches that voter again, just after n2 has looked there. */
 function isBackAfterLook(stage: Stage, voter: string): void {
@@ -140,30 +115,6 @@ export const betweenLooks: readonly Scenario[] = [
         ...one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
       ],
       shows: /S1/,
-    },
-  },
-  {
-    name: 'I21 a master leaves votes to its strays in turn, and one that the candidate took is reset and had again',
-    why: 'it has given up a majority of the votes, but never at one time: its lease had no gap',
-    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
-      const { server } = stage.host('n1');
-      stage.writeAll();
-      // Nobody gets in on n1; its worker gets out.
-      takesNobody(stage, 'n1');
-      stage.run(19_700);
-      const takesStandbys = takesNoStandby(server);
-      try {
-        takesVotesInTurn(stage);
-      } finally {
-        takesStandbys();
-        Reflect.deleteProperty(server, 'accept');
-      }
-    },
-    without: {
-      rule: 'that the former master has let go is judged again with the votes that are still there',
-      replacements: one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
-      shows: /^S1: /,
     },
   },
 ];

@@ -33,6 +33,14 @@ function whileDegrading(stage: Stage, peopleAct: () => void): void {
   takesStandbys();
 }
 
+/** n3 gets nothing any more, so it knows no row that wishes sync. */
+function syncIsOnWithoutN3(stage: Stage): void {
+  stage.stallStream('n3');
+  stage.wishNames('FIRST 1 (n2)');
+  stage.untilDecision('n1', 'sync-changed');
+  stage.run(2000);
+}
+
 /** Commits hang, and people empty the names: that is their wish. They do so again while the row that ends sync gets to nobody. */
 function emptiesTwice(stage: Stage, again = () => alterNames(stage, '')): void {
   alterNames(stage, '');
@@ -246,10 +254,7 @@ export const emptied: readonly Scenario[] = [
     why: 'that row is established on the master and on a node that is cut off, which is elected by it and waits for no lease',
     setting: { nodes: 3, names: '' },
     play(stage) {
-      stage.stallStream('n3');
-      stage.wishNames('FIRST 1 (n2)');
-      stage.untilDecision('n1', 'sync-changed');
-      stage.run(2000);
+      syncIsOnWithoutN3(stage);
       stage.writeThrough('n1');
       const takesStandbys = takesNoStandby(stage.server('n1'));
       stage.cut('n1', 'n2');
@@ -288,10 +293,7 @@ export const emptied: readonly Scenario[] = [
     why: 'the voter that is left shows an older row, which promises nothing; sync is wished all the while',
     setting: { nodes: 3, names: '' },
     play(stage) {
-      stage.stallStream('n3');
-      stage.wishNames('FIRST 1 (n2)');
-      stage.untilDecision('n1', 'sync-changed');
-      stage.run(2000);
+      syncIsOnWithoutN3(stage);
       whileDegrading(stage, () => {
         stage.at('n1', 'lease-kept', () => {
           stage.endSessionOn('n2', 'n1');

@@ -1,18 +1,21 @@
-/** Sync off: a session that its worker has lost stays on the voter, old and without the lock, while that worker takes the vote by a new one (I21). */
+/** Sync off: sessions without the lock that do not mean that their worker has let go: it has lost them, or has had the vote again since (I21). */
 import type { ReasonCode } from '../../../src/core/reasons.js';
+import type { Cluster } from '../cluster.js';
 import { takesNobody, writesOn } from './circumstances.js';
-import type { Scenario, Without } from './scenario.js';
+import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 import { takesNoStandby } from './streams.js';
 
 const others = ['n3', 'n4', 'n5'];
 
+export function keepsLeftSessions({ hosts }: Cluster): void {
+  for (const host of hosts) host.mistakes.add('left-sessions-stay');
+}
+
 const without: Without = {
   rule: 'who takes a vote ends the sessions that it has left behind there',
   replacements: [],
-  inModel(cluster) {
-    for (const host of cluster.hosts) host.mistakes.add('left-sessions-stay');
-  },
+  inModel: keepsLeftSessions,
   shows: /^S1: /,
 };
 
@@ -29,14 +32,49 @@ function electedOnNewSessions(stage: Stage, until: ReasonCode): void {
   stage.untilDecision('n2', until);
 }
 
+/** Only the session that has the lock. */
+function endHolder(stage: Stage, voter: string): void {
+  const server = stage.server(voter);
+  for (const session of [...server.locks.values()]) server.endSession(session, 'cut', 'ended by the voter');
+}
+
 /** Its side of the network hears nothing. The voters end the sessions that are in use, and find it dead. */
 function losesItsVotes(stage: Stage): void {
   stage.cut('n2', ['n1', ...others]);
   stage.setPaths(others, ['n2'], 'reject');
   for (const name of others) {
-    const server = stage.server(name);
-    for (const session of [...server.locks.values()]) server.endSession(session, 'cut', 'ended by the voter');
+    endHolder(stage, name);
     stage.resetStream(name);
+  }
+}
+
+function holderOf(stage: Stage, voter: string) {
+  return [...stage.server(voter).locks.values()][0]?.owner;
+}
+
+/**
+ * Nobody gets in on n1, and its worker gets out: it leaves n2 and n3 their votes for 5 s, then the others. `act` begins `beforeMs` before it takes
+ * the first ones back, and n2 has stood still till then, so that its next round comes when it is let go on.
+ */
+function whileVotesAreLeftInTurn(stage: Stage, beforeMs: number, act: () => void): void {
+  const server = stage.server('n1');
+  stage.writeAll();
+  takesNobody(stage, 'n1');
+  stage.run(19_700);
+  const takesStandbys = takesNoStandby(server);
+  try {
+    stage.until('n1 leaves n3 its vote', () => holderOf(stage, 'n3') !== 'n1');
+    const takenBackAt = stage.now + 5000;
+    stage.run(1500);
+    stage.untilDecision('n2', 'master-suspected');
+    stage.run(50);
+    stage.host('n2').stallWorker();
+    stage.run(Math.max(0, takenBackAt - beforeMs - stage.now));
+    act();
+    writesOn(stage, ['n1', 'n2'], 20_000);
+  } finally {
+    takesStandbys();
+    Reflect.deleteProperty(server, 'accept');
   }
 }
 
@@ -77,37 +115,44 @@ export const leftSessions: readonly Scenario[] = [
     name: 'I21 a master takes the vote of a stray back by a new session, leaves others theirs, and the new one is reset',
     why: 'the session that it left behind on that stray is old, without the lock, and was used just now',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
-      const { server } = stage.host('n1');
-      const holder = (voter: string) => [...stage.server(voter).locks.values()][0]?.owner;
-      stage.writeAll();
-      takesNobody(stage, 'n1');
-      stage.run(19_700);
-      const takesStandbys = takesNoStandby(server);
-      try {
-        stage.until('n1 leaves n3 its vote', () => holder('n3') !== 'n1');
-        const takenBackAt = stage.now + 5000;
-        stage.run(1500);
-        stage.untilDecision('n2', 'master-suspected');
-        stage.run(50);
-        stage.host('n2').stallWorker();
-        stage.run(Math.max(0, takenBackAt - 20 - stage.now));
+    play: (stage) =>
+      whileVotesAreLeftInTurn(stage, 20, () => {
         stage.setPaths(['n1'], ['n2', 'n3'], 'reject');
         stage.run(25);
         stage.setPaths(['n1'], ['n2', 'n3'], 'up');
-        stage.until('n1 leaves n4 and n5', () => holder('n4') !== 'n1' && holder('n5') !== 'n1', 2000);
+        stage.until(
+          'n1 leaves n4 and n5',
+          () => ['n4', 'n5'].every((name) => holderOf(stage, name) !== 'n1'),
+          2000,
+        );
         stage.run(10);
         stage.cut('n1', ['n2', ...others]);
-        for (const name of ['n2', 'n3'])
-          for (const session of [...stage.server(name).locks.values()])
-            stage.server(name).endSession(session, 'cut', 'ended by the voter');
+        for (const name of ['n2', 'n3']) endHolder(stage, name);
         stage.host('n2').resumeWorker();
-        writesOn(stage, ['n1', 'n2'], 20_000);
-      } finally {
-        takesStandbys();
-        Reflect.deleteProperty(server, 'accept');
-      }
-    },
+      }),
     without,
+  },
+  {
+    name: 'I21 a master leaves votes to its strays in turn, and one that the candidate took is reset and had again',
+    why: 'it has given up a majority of the votes, but never at one time: its lease had no gap',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
+    play: (stage) =>
+      whileVotesAreLeftInTurn(stage, 200, () => {
+        stage.host('n2').resumeWorker();
+        stage.until('n2 has the vote of n3', () => holderOf(stage, 'n3') === 'n2', 200);
+        stage.run(20);
+        stage.cut('n2', 'n3');
+        stage.endSessionOn('n3', 'n2');
+        stage.cut('n2', 'n5');
+        stage.untilDecision('n2', 'votes-held', 1000);
+        stage.cut('n1', ['n2', 'n4', 'n5']);
+        stage.endSessionOn('n5', 'n1');
+        stage.heal('n2', 'n5');
+      }),
+    without: {
+      rule: 'that the former master has let go is judged again with the votes that are still there',
+      replacements: one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
+      shows: /^S1: /,
+    },
   },
 ];

@@ -23,6 +23,7 @@ import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
 import { newcomers } from './newcomers.js';
 import { newerRows } from './newer-rows.js';
+import { oldMarks } from './old-marks.js';
 import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
@@ -100,6 +101,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'former-witness': formerWitness,
   hearsay,
   'left-sessions': leftSessions,
+  'old-marks': oldMarks,
   emptied,
   'slow-replay': slowReplay,
 };

@@ -2,6 +2,7 @@
 import { cutMark } from '../../../src/core/worker-names.js';
 import { mistakenly } from '../mutation.js';
 import { leaveSession, restartWorker, takesNobody, waitsToPromote, writesOn } from './circumstances.js';
+import { keepsLeftSessions } from './left-sessions.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { takesNoStandby } from './streams.js';
@@ -95,6 +96,8 @@ export const unproven: readonly Scenario[] = [
         'Math.min(leastMs, silentMs)',
         'Number.isFinite(leastMs) ? leastMs : silentMs',
       ),
+      // Its worker ends such a session when it takes the vote, which it need not get on every voter.
+      inModel: keepsLeftSessions,
       shows: /^S[13]: /,
     },
   },
