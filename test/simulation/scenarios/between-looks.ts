@@ -1,6 +1,7 @@
 /** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
 import { openRequest } from '../../../src/core/plan.js';
-import { askSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
+import { insistOnSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
+import { remembersLetGo } from './left-sessions.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -86,10 +87,7 @@ export const betweenLooks: readonly Scenario[] = [
       const { server } = stage.host('n1');
       stage.at('n1', 'handing-over', () => stage.resetStream('n2'));
       stage.at('n1', 'handover-stopped', () => server.start());
-      askSwitchover(stage, 'n2');
-      stage.run(1000);
-      // A checkpoint may fail.
-      if (stage.decisions('switchover-failed').length > 0) askSwitchover(stage, 'n2', 2);
+      insistOnSwitchover(stage, 'n2');
       stage.untilDecided('n1', 'handover-stopped');
       stage.until('n1 is up as a standby', () => server.life === 'up' && server.inRecovery);
       stage.untilDecision('n2', 'votes-refused');
@@ -112,7 +110,7 @@ export const betweenLooks: readonly Scenario[] = [
       // Asked again in the freeze, that session is over in this play.
       replacements: [
         ...one('core/election/voting.js', ' && staysStandby(seen, seen.registry)', ''),
-        ...one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
+        ...remembersLetGo,
       ],
       shows: /S1/,
     },

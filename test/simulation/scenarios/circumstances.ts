@@ -32,6 +32,13 @@ export function askSwitchover(stage: Stage, target: string, id = 1): void {
   stage.host('n1').hint();
 }
 
+/** Once more where it has failed within a second, as its checkpoint may. */
+export function insistOnSwitchover(stage: Stage, target: string): void {
+  askSwitchover(stage, target);
+  stage.run(1000);
+  if (stage.decisions('switchover-failed').length > 0) askSwitchover(stage, target, 2);
+}
+
 /** What people do to node_info on the master, and its worker is told. */
 export function changeNodes(
   stage: Stage,

@@ -219,11 +219,7 @@ export const emptied: readonly Scenario[] = [
       stage.writeThrough('n1');
       takesNobody(stage, 'n1');
       const takesStandbys = takesNoStandby(n1);
-      alterNames(stage, '');
-      stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
-      stage.run(10_000);
-      alterNames(stage, '');
-      stage.run(60_000);
+      emptiesTwice(stage);
       stage.host('n1').killWorker();
       writesBesideNext(stage);
       Reflect.deleteProperty(n1, 'accept');

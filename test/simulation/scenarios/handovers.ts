@@ -2,7 +2,8 @@
 import { openRequest, pauseOf } from '../../../src/core/plan.js';
 import type { Registry } from '../../../src/core/types.js';
 import { withPause, withPriority } from '../planned-work-model.js';
-import { askSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
+import { askSwitchover, insistOnSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
+import { remembersLetGo } from './left-sessions.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -61,10 +62,7 @@ export const handovers: readonly Scenario[] = [
         stage.cut('n1', 'n2');
         stage.server('n1').start();
       });
-      askSwitchover(stage, 'n2');
-      stage.run(1000);
-      // A checkpoint may fail.
-      if (stage.decisions('switchover-failed').length > 0) askSwitchover(stage, 'n2', 2);
+      insistOnSwitchover(stage, 'n2');
       stage.untilDecision('n1', 'handover-broken-off');
       stage.untilDecided('n1', 'server-back');
       stage.expect('it is writable', stage.server('n1').writable);
@@ -164,7 +162,7 @@ export const handovers: readonly Scenario[] = [
       // Asked again in the freeze, that session is over in this play.
       replacements: [
         ...one('core/election/election-round.js', '(obs.fenced || handoverIn(registry) === null)', 'true'),
-        ...one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
+        ...remembersLetGo,
       ],
       shows: /S1/,
     },

@@ -8,6 +8,9 @@ import { takesNoStandby } from './streams.js';
 
 const others = ['n3', 'n4', 'n5'];
 
+/** The core that does not ask again in the freeze whether the former master has let go. */
+export const remembersLetGo = one('core/election/voting.js', ' && Number.isFinite(silentAt)', '');
+
 export function keepsLeftSessions({ hosts }: Cluster): void {
   for (const host of hosts) host.mistakes.add('left-sessions-stay');
 }
@@ -151,7 +154,7 @@ export const leftSessions: readonly Scenario[] = [
       }),
     without: {
       rule: 'that the former master has let go is judged again with the votes that are still there',
-      replacements: one('core/election/voting.js', ' && Number.isFinite(silentAt)', ''),
+      replacements: remembersLetGo,
       shows: /^S1: /,
     },
   },

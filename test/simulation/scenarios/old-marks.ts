@@ -1,5 +1,5 @@
 /** Sync off: a master that was fenced once and still has that mark, since its role may not take it away (I21). */
-import { askSwitchover, resetVotes, restartWorker, takesNobody, writesOn } from './circumstances.js';
+import { insistOnSwitchover, resetVotes, restartWorker, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -38,10 +38,7 @@ export const oldMarks: readonly Scenario[] = [
           stage.at('n2', 'promoting', () => stage.cut('n1', 'n2'));
         });
       });
-      askSwitchover(stage, 'n2');
-      stage.run(1000);
-      // A checkpoint may fail.
-      if (stage.decisions('switchover-failed').length > 0) askSwitchover(stage, 'n2', 2);
+      insistOnSwitchover(stage, 'n2');
       try {
         writesOn(stage, ['n1', 'n2'], 20_000);
         stage.expectDecided('switchover-refused', 'n1');
