@@ -260,8 +260,9 @@ export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): 
 function isAltered({ registry }: Keeper, m: Master, file: string | null, effective: string): boolean {
   if (registry === null || isManaged(registry)) return false;
   if (m.appliedNames !== null || m.change !== null) return false;
-  // By RESET the user takes back what was not taken over yet.
-  if (effective === (file ?? '')) return registry.syncWish === '' && m.wishText !== effective;
+  // Those of the files: after a RESET of the user, or a promotion. Only empty ones leave a wish that the registry remembers.
+  if (effective === (file ?? ''))
+    return (effective !== '' || registry.syncWish === '') && m.wishText !== effective;
   return effective !== '' && !effective.includes(holdNames);
 }
 

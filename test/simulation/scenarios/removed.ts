@@ -1,7 +1,7 @@
-/** Nodes that were removed and are added again: their workers must hear of it (I25). */
+/** Nodes that were removed: no commit waits for them, and when they are added again their workers hear of it (I25). */
 import { voterOf } from '../cluster.js';
 import { removeWal } from '../process-faults.js';
-import { changeNodes, crashesForGood, removeNode } from './circumstances.js';
+import { changeNodes, crashesForGood, mustServe, removeNode } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 
 const mustAsk: Without = {
@@ -70,6 +70,29 @@ export const removed: readonly Scenario[] = [
       rule: 'who is added again is started where it is down',
       replacements: one('core/step.js', 'obs !== null || failure !== null', 'obs !== null'),
       shows: /n1 is up/,
+    },
+  },
+  {
+    name: 'I25 the only standby that the names mean is removed and gone, and then the master is lost',
+    why: 'the files of the next one have that wish in another spelling than the registry, and its commits wait for the removed node',
+    setting: { nodes: 4, names: 'n4' },
+    play(stage) {
+      stage.powerOff('n4');
+      stage.run(30_000);
+      removeNode(stage, 'n4');
+      stage.until('sync is off', () => stage.row('n1').syncWished === 0);
+      stage.run(30_000);
+      stage.powerOff('n1');
+      mustServe(stage, 90_000);
+    },
+    without: {
+      rule: 'where sync is off, names that are in force are the wish, whatever the registry remembers',
+      replacements: one(
+        'core/sync/master-sync.js',
+        "effective !== '' || registry.syncWish === ''",
+        "registry.syncWish === ''",
+      ),
+      shows: /^L1/,
     },
   },
 ];
