@@ -386,7 +386,11 @@ begin
                    from pg_catalog.pg_stat_wal_receiver r))::text
     $query$, pg_backend_pid(), token),
     case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
-  if answer ? 'failure' then
+  if answer ->> 'failure' ~ 'authentication failed|no password supplied|pg_hba\.conf|does not exist|permission denied|not permitted' then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
+  elsif answer ? 'failure' then
     raise exception 'the server does not answer: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
@@ -783,6 +787,13 @@ begin
       using errcode = 'object_not_in_prerequisite_state', hint = 'Run this on the standby that is to take over, and only when nobody is master.';
   elsif accept_data_loss is null then
     raise exception 'accept_data_loss must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Say true or false.';
+  end if;
+  -- Who may not read the plan cannot end a pause either.
+  if accept_data_loss and has_table_privilege('pgkeeper.cluster_plan', 'select') then
+    if (select p.pause <> 'off' from pgkeeper.cluster_plan p) then
+      raise warning 'the cluster is paused, so nobody has fenced the master: if it is only cut off it goes on taking writes, which would be lost'
+        using hint = 'Make sure that it is down before you end the pause with pgkeeper.resume(). If you have ended it and are not sure, end this session now.';
+    end if;
   end if;
   perform pg_advisory_unlock(1885825894, l.objid::integer) from pg_locks l
     where l.pid = pg_backend_pid() and l.locktype = 'advisory' and l.objsubid = 2 and l.classid = 1885825894;

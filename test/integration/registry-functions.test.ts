@@ -58,9 +58,12 @@ describe('the first node', { concurrency: false }, () => {
     const secret = servers.secretConninfo('n1');
     const { hint } = await target(withKeywords(secret, { port: '1' }), /does not answer: Connection refused/);
     assert.match(hint, /Check the conninfo with psql/);
-    await target(withKeywords(secret, { password: 'hush, wrong' }), /password authentication failed/);
+    await target(
+      withKeywords(secret, { password: 'hush, wrong' }),
+      /refuses.*password authentication failed/,
+    );
     await target(withKeywords(secret, { dbname: 'elsewhere' }), /database "\*\*\*" does not exist/);
-    await target(withKeywords(secret, { user: 'nobody-known' }), /does not answer: .*"\*\*\*"/);
+    await target(withKeywords(secret, { user: 'nobody-known' }), /refuses the connection: .*"\*\*\*"/);
     await target('host=127.0.0.1 password=hush hush', /does not accept the connection string/);
     await target(`host=127.0.0.1 password='hush`, /does not accept the connection string/);
     await target('postgresql://secretive:hush@127.0.0.1:99999/postgres', /does not answer: /);

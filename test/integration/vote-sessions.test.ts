@@ -188,23 +188,25 @@ describe('a vote', { concurrency: false }, () => {
   });
 });
 
+async function versionHere(): Promise<number> {
+  const [row] = await servers
+    .get('n2')
+    .query<{ version: string }>('select version from pgkeeper.cluster_state');
+  return Number(row?.version);
+}
+
+async function pause(on: boolean): Promise<void> {
+  const before = await versionHere();
+  await servers.master.query('update pgkeeper.cluster_plan set pause = $1', [on ? 'on' : 'off']);
+  await until('it is replayed', async () => (await versionHere()) > before);
+}
+
 test("an operator's word on a pause means that one, however long the session stays open", async () => {
-  const versionHere = async () => {
-    const [row] = await servers
-      .get('n2')
-      .query<{ version: string }>('select version from pgkeeper.cluster_state');
-    return Number(row?.version);
-  };
   const session = await sessionTo('n2', 'n2');
   const isOverruled = async () => {
     const look = await session.answer({ kind: 'observe' });
     assert.ok(look.kind === 'observed');
     return look.observation.overruled;
-  };
-  const pause = async (on: boolean) => {
-    const before = await versionHere();
-    await servers.master.query('update pgkeeper.cluster_plan set pause = $1', [on ? 'on' : 'off']);
-    await until('it is replayed', async () => (await versionHere()) > before);
   };
   await pause(true);
   const operator = await clientOf('n2');
@@ -232,6 +234,19 @@ test('the word of a failover ends no pause of a row that is newer than what the 
   const word = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
   await assert.rejects(lendWord(await clientOf('n2'), word), /has changed meanwhile/);
   assert.equal(await lockCount('n2'), 0);
+});
+
+test('who accepts a loss in psql is warned of the master, in a pause alone', async () => {
+  const operator = await clientOf('n2');
+  const warnings: unknown[] = [];
+  operator.on('notice', ({ severity, message }) => severity === 'WARNING' && warnings.push(message));
+  await pause(true);
+  await operator.query('select pgkeeper.failover_here(false)');
+  await operator.query('select pgkeeper.failover_here(true)');
+  await pause(false);
+  await operator.query('select pgkeeper.failover_here(true)');
+  assert.equal(warnings.length, 1);
+  assert.match(String(warnings[0]), /nobody has fenced the master/);
 });
 
 describe('a standby whose master is gone', { concurrency: false }, () => {

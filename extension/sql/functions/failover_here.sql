@@ -13,6 +13,13 @@ begin
   elsif accept_data_loss is null then
     raise exception 'accept_data_loss must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Say true or false.';
   end if;
+  -- Who may not read the plan cannot end a pause either.
+  if accept_data_loss and has_table_privilege('pgkeeper.cluster_plan', 'select') then
+    if (select p.pause <> 'off' from pgkeeper.cluster_plan p) then
+      raise warning 'the cluster is paused, so nobody has fenced the master: if it is only cut off it goes on taking writes, which would be lost'
+        using hint = 'Make sure that it is down before you end the pause with pgkeeper.resume(). If you have ended it and are not sure, end this session now.';
+    end if;
+  end if;
   perform pg_advisory_unlock(1885825894, l.objid::integer) from pg_locks l
     where l.pid = pg_backend_pid() and l.locktype = 'advisory' and l.objsubid = 2 and l.classid = 1885825894;
   perform pg_advisory_lock(1885825894, case when accept_data_loss then 2 else 1 end);

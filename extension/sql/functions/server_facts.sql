@@ -37,7 +37,11 @@ begin
                    from pg_catalog.pg_stat_wal_receiver r))::text
     $query$, pg_backend_pid(), token),
     case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
-  if answer ? 'failure' then
+  if answer ->> 'failure' ~ 'authentication failed|no password supplied|pg_hba\.conf|does not exist|permission denied|not permitted' then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
+  elsif answer ? 'failure' then
     raise exception 'the server does not answer: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
