@@ -16,6 +16,7 @@ import { handovers } from './handovers.js';
 import { hearsay } from './hearsay.js';
 import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
+import { lateWords } from './late-words.js';
 import { leftSessions } from './left-sessions.js';
 import { liveness } from './liveness.js';
 import { locks } from './locks.js';
@@ -38,6 +39,7 @@ import { removed } from './removed.js';
 import { restarts } from './restarts.js';
 import { rights } from './rights.js';
 import type { Scenario } from './scenario.js';
+import { secondClaims } from './second-claims.js';
 import { settings } from './settings.js';
 import { slowReplay } from './slow-replay.js';
 import { staleSenders } from './stale-senders.js';
@@ -100,6 +102,8 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'between-looks': betweenLooks,
   'former-witness': formerWitness,
   hearsay,
+  'late-words': lateWords,
+  'second-claims': secondClaims,
   'left-sessions': leftSessions,
   'old-marks': oldMarks,
   emptied,

@@ -1,0 +1,39 @@
+/** Sync off: a claim that begins anew has old sessions, and those without their locks say that it has let go (I4, I21). */
+import { restartWorker, takesNobody, writesOn } from './circumstances.js';
+import type { Scenario } from './scenario.js';
+import { takesNoStandby } from './streams.js';
+
+export const secondClaims: readonly Scenario[] = [
+  {
+    name: 'I4 the claim of a restarted worker begins anew, its own vote is not free yet, and its checkpointer is busy',
+    why: 'it gives the other votes back on sessions older than T, and its hold is not in force',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      const server = stage.server('n1');
+      stage.run(20_000);
+      takesNobody(stage, 'n1');
+      const takesStandbys = takesNoStandby(server);
+      try {
+        // Without one vote it has to fight for an epoch, which no standby gets.
+        stage.cut('n1', 'n3');
+        stage.endSessionOn('n3', 'n1');
+        restartWorker(stage);
+        stage.run(3000);
+        stage.heal('n1', 'n3');
+        server.checkpointerBusyUntil = stage.now + 40_000;
+        writesOn(stage, ['n1'], 20_000);
+        // Its own session ends, and the backend is slow to give up its lock.
+        const [database, holder] = [...server.locks][0] ?? [];
+        stage.endSessionOn('n1', 'n1');
+        if (database !== undefined && holder !== undefined) server.locks.set(database, holder);
+        stage.cluster.world.after(3000, () => {
+          if (database !== undefined && server.locks.get(database) === holder) server.locks.delete(database);
+        });
+        writesOn(stage, ['n1', 'n2'], 20_000);
+      } finally {
+        takesStandbys();
+        Reflect.deleteProperty(server, 'accept');
+      }
+    },
+  },
+];
