@@ -60,9 +60,10 @@ export function followTrace(k: Keeper, link: Link, askedAt: number): void {
   // With an older word than before it is another session, which that worker has left behind.
   if (trace?.master !== master || saidAt >= trace.saidAt - leaseMarginMs(k.settings)) return;
   const endsAt = trace.saidAt + k.settings.leaseTtlMs;
-  // Ended in silence, as a look showed before; else cut, and the worker may have been answered until a moment ago.
+  // Ended in silence, as a look showed before; else cut, and the worker may have been answered until a moment ago:
+  // each word since the last look has put `endsAt` off.
   if (k.now >= endsAt && trace.seenAt >= lastWordAt(k, trace.saidAt)) return;
-  k.seenByPeerAt = Math.max(k.seenByPeerAt, Math.min(k.now, endsAt));
+  k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);
 }
 
 /** In whichever of its sessions there. -Infinity = it has none. */

@@ -1,7 +1,17 @@
 /** Sync off: the master's session on a voter was seen silent, spoke again, and was reset before the next look (I21). */
 import { writesOn } from './circumstances.js';
-import type { Scenario } from './scenario.js';
+import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
+
+const without: Without = {
+  rule: 'a session that was not seen to end by its silence may have been used until it is missed',
+  replacements: one(
+    'core/lease-trace.js',
+    'Math.max(k.seenByPeerAt, k.now)',
+    'Math.max(k.seenByPeerAt, Math.min(k.now, endsAt))',
+  ),
+  shows: /^S1: /,
+};
 
 function untilWordOf(stage: Stage, worker: string, voter: string): void {
   const since = stage.now;
@@ -37,6 +47,7 @@ export const lateWords: readonly Scenario[] = [
       stage.heal('n2', 'w1');
       writesOn(stage, ['n1', 'n2'], 20_000);
     },
+    without,
   },
   {
     name: 'I21 the same with the default times: its worker stands still twice, and the answer to a look is slow',
@@ -83,5 +94,6 @@ export const lateWords: readonly Scenario[] = [
       stage.heal('n2', 'w1');
       writesOn(stage, ['n1', 'n2'], 20_000);
     },
+    without,
   },
 ];

@@ -198,11 +198,7 @@ export const votes: readonly Scenario[] = [
         ),
         // The trace of its votes alone would do.
         ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);', ''),
-        ...one(
-          'core/lease-trace.js',
-          'k.seenByPeerAt = Math.max(k.seenByPeerAt, Math.min(k.now, endsAt));',
-          '{}',
-        ),
+        ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);', '{}'),
       ],
       shows: /^S1: |n1 is dead/,
     },
@@ -230,11 +226,7 @@ export const votes: readonly Scenario[] = [
         ),
         // Without the trace of its votes nobody would wait either.
         ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);', ''),
-        ...one(
-          'core/lease-trace.js',
-          'k.seenByPeerAt = Math.max(k.seenByPeerAt, Math.min(k.now, endsAt));',
-          '{}',
-        ),
+        ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);', '{}'),
       ],
       shows: /^S1: |n1 is dead/,
     },
