@@ -1,6 +1,6 @@
 /** Sync off: a claim that begins anew has old sessions, and those without their locks say that it has let go (I4, I21). */
 import { restartWorker, takesNobody, writesOn } from './circumstances.js';
-import type { Scenario } from './scenario.js';
+import { one, type Scenario } from './scenario.js';
 import { takesNoStandby } from './streams.js';
 
 export const secondClaims: readonly Scenario[] = [
@@ -34,6 +34,11 @@ export const secondClaims: readonly Scenario[] = [
         takesStandbys();
         Reflect.deleteProperty(server, 'accept');
       }
+    },
+    without: {
+      rule: 'a claim that gives votes back ends the sessions that are older than it',
+      replacements: one('core/election/election-round.js', 'endOlderSessions(k, turn, e);', ''),
+      shows: /^S1: /,
     },
   },
 ];
