@@ -4,6 +4,7 @@ import { askedToPromote } from './asked-to-promote.js';
 import { ballots } from './ballots.js';
 import { betweenLooks } from './between-looks.js';
 import { byHand } from './by-hand.js';
+import { calledOff } from './called-off.js';
 import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
@@ -108,6 +109,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'old-marks': oldMarks,
   emptied,
   'slow-replay': slowReplay,
+  'called-off': calledOff,
 };
 
 export function playNamed(text: string): Scenario {
