@@ -16,9 +16,10 @@ export type Awaited =
 export type Command =
   | { readonly kind: 'observe'; readonly wait?: Awaited }
   | { readonly kind: 'renew' }
-  /** `knownMs`: how old a worker's session must be to be told of. */
-  | { readonly kind: 'try-vote'; readonly knownMs: number }
-  | { readonly kind: 'release' }
+  /** `nodes`: whose resignations are asked for. With the vote the own one is gone. */
+  | { readonly kind: 'try-vote'; readonly nodes: readonly string[] }
+  /** `resigns`: the session has this worker's resignation before the vote is free (votes/resignation.ts); else it has none afterwards. */
+  | { readonly kind: 'release'; readonly resigns: boolean }
   /**
    * Point that standby at a server by primary_conninfo, with a short wal_retrieve_retry_interval. A primary_slot_name that is
    * not among that server's `slots` would keep it from streaming, and is taken away.

@@ -11,8 +11,8 @@ export type Answer =
       readonly granted: boolean /** lease_ttl set on the voter with this vote, ms. */;
       readonly ttlMs?: number;
       readonly birthAgeMs: number;
-      /** Nodes whose workers have a session on that voter, as old as was asked for and used just now. */
-      readonly workers: readonly string[];
+      /** Nodes whose workers have their resignation on that voter. */
+      readonly resigned: readonly string[];
     }
   | { readonly kind: 'released' }
   | { readonly kind: 'done' }

@@ -244,6 +244,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     if (link.failedAt === link.cutAt) link.lastHeldAt = Number.NEGATIVE_INFINITY;
     link.session = 'open';
     link.openedAt = k.now;
+    link.resigned = false;
     link.failure = null;
     link.startingSince = null;
     link.obsAt = Number.NEGATIVE_INFINITY;

@@ -24,8 +24,8 @@ export interface Vote {
   /** lease_ttl as the voter has it for this vote; the present one, once renewed, where that is shorter: others count on that. */
   ttlMs: number;
   readonly grantedAt: number;
-  /** Workers whose session on that voter was in use just before it was granted, and is old: they know, and acted on it. */
-  readonly workers: readonly string[];
+  /** Nodes whose resignation stood on that voter when it was granted. */
+  readonly resigned: readonly string[];
 }
 
 /** This worker's one kept session to one voter. */
@@ -58,6 +58,8 @@ export interface Link {
   vote: Vote | null;
   /** The vote is given back as soon as what runs on the session is answered. */
   releasing: boolean;
+  /** The present session has this worker's resignation, or is about to. */
+  resigned: boolean;
   /** When a vote held before was last renewed, kept after its loss: the fresh-birth exception asks for it. */
   lastHeldAt: number;
   /** The ballot that this worker wrote there last, as the answer says; 0 = none. */
@@ -196,6 +198,10 @@ export interface Keeper {
   role: Role;
   /** This worker won its place and has not begun an election since: a lease it holds is that of a master, not of a claim. */
   leads: boolean;
+  /** The own server acknowledges nothing until this worker has won a majority. */
+  isHarmless: boolean;
+  /** It is so, and the voters are told (votes/resignation.ts). */
+  resigns: boolean;
   /** The own server's files may have a hold whose reload got lost, of this worker or the one before. A single walsender may have read it. */
   namesInDoubt: boolean;
   /** The last names of this reign that kept the promise of every row that others may go by; null = those of the next look. */

@@ -35,6 +35,7 @@ import type { Arrived, Keeper, Link } from './state.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './turn.js';
 import { leaseMarginMs } from './types.js';
 import { finishReleases, ingestVote, neededVotes, releaseVotes, renewVotes } from './votes/lease.js';
+import { tellResignation, trackResignation } from './votes/resignation.js';
 import { warnOfTwoNodes } from './votes/two-nodes.js';
 import { watchVoters } from './watch/looking.js';
 import { ingestHearing, ingestIndirectAnswer } from './watch/suspicion.js';
@@ -48,6 +49,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   k.now = now;
   const turn = newTurn();
   ingest(k, turn, event);
+  trackResignation(k);
   finishReleases(k, turn);
   matchLinks(k, turn);
   forgetIfRemoved(k, turn);
@@ -58,6 +60,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   warnOfTwoNodes(k, turn);
   watchPools(k, turn);
   renewVotes(k, turn);
+  tellResignation(k, turn);
   report(k, turn);
   openLinks(k, turn);
   listen(k, turn);
@@ -186,6 +189,7 @@ function decideUntilStable(k: Keeper, turn: Turn): void {
   for (let i = 0; i < roleChangesPerStep; i++) {
     const before = k.role;
     decide(k, turn);
+    trackResignation(k);
     if (k.role === before) return;
   }
 }

@@ -12,10 +12,7 @@ export interface Stop {
   readonly guardStays: boolean;
 }
 
-/**
- * The votes of a server that may be writable are not given back, they end with the worker's sessions: a voter that shows
- * a session of this worker without its lock says that this worker knows the loss and has acted on it.
- */
+/** The votes of a server that may be writable are not given back, they end with the worker's sessions (I4). */
 export function stopKeeper(k: Keeper, now: number): Stop {
   k.now = now;
   const turn = newTurn();

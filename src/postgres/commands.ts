@@ -33,9 +33,9 @@ export async function runCommand(
     case 'renew':
       return renew(session);
     case 'try-vote':
-      return tryVote(session, command.knownMs);
+      return tryVote(session, command.nodes);
     case 'release':
-      return release(session);
+      return release(session, command.resigns);
     case 'follow':
       return follow(session, command.conninfo, command.slots ?? null);
     case 'reset-retry':

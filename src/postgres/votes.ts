@@ -1,6 +1,6 @@
 /** The vote of a server on the session that may hold it: taken, renewed, given back, and is it still the same backend? */
+import { createHash } from 'node:crypto';
 import type { Answer } from '../core/events.js';
-import { recentlyUsedMs } from '../core/types.js';
 import { activitySql } from './activity.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { witnessSessionPrefix } from './witness.js';
@@ -22,7 +22,7 @@ export async function renew(session: SessionContext): Promise<Answer> {
  * The key is the cluster's system identifier, which is the server's own on a node and another one on a witness; the lock's
  * holders are counted over all databases. Workers of other clusters on a witness do not count.
  */
-export async function tryVote(session: SessionContext, knownMs: number): Promise<Answer> {
+export async function tryVote(session: SessionContext, nodes: readonly string[]): Promise<Answer> {
   const { client, witness } = session;
   const key = witness?.systemIdentifier ?? null;
   const prefix = witness === null ? 'pgk \\S+ ' : witnessSessionPrefix(witness);
@@ -34,63 +34,58 @@ export async function tryVote(session: SessionContext, knownMs: number): Promise
     [key, String(ttlMs)],
   );
   // The usual answer of an election, some hundred times a second: nothing to look at, and nothing to give back.
-  if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, workers: [] };
-  const values = [
-    key,
-    `^${prefix}(.*)$`,
-    Math.round(recentlyUsedMs(ttlMs)),
-    Math.round(knownMs),
-    session.applicationName(),
-  ];
-  const facts = await factsOfVote(session, values);
+  if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
+  const own = resignationOf(session, session.ownName);
+  const values = [key, `^${prefix}(.*)$`, session.applicationName(), ...own];
+  const [facts] = (await client.query<Facts>(factsSql, values)).rows;
   const left = facts?.holders === 1 ? facts.left : [];
   if (left.length > 0) await client.query('select pg_terminate_backend(unnest($1::int[]))', [left]);
   const granted =
     facts?.holders === 1 && left.length === 0 && (witness !== null || (await isInForce(session)));
-  if (!granted) await giveBack(session);
-  const workers = (facts?.sessions ?? []).filter(({ lives }) => lives).map(({ name }) => name);
-  return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), workers };
+  const hasResigned = facts?.resigned === true;
+  if (!granted) await release(session, hasResigned);
+  else if (hasResigned) await client.query('select pg_advisory_unlock_shared($1::int, $2::int)', own);
+  const resigned = nodes.filter((name) => facts?.words.includes(resignationOf(session, name).join(' ')));
+  return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), resigned };
+}
+
+/**
+ * The two keys of the shared lock that is a node's resignation (core/votes/resignation.ts): 62 bits of a hash of its name, and on a witness of its
+ * cluster. application_name would not do, it has no room for every name.
+ */
+function resignationOf({ witness }: SessionContext, node: string): [number, number] {
+  const hash = createHash('sha256')
+    .update(`pgkeeper resigned ${witness?.systemIdentifier ?? ''} ${node}`)
+    .digest();
+  return [hash.readUInt32BE(0) >>> 1, hash.readUInt32BE(4) >>> 1];
 }
 
 interface Facts {
   readonly holders: number;
   readonly age: string;
   /**
-   * Pids of earlier sessions that ended on this worker's side alone. Without the lock, they would tell the next holder that it has let go (I21): so it
+   * Pids of earlier sessions that ended on this worker's side alone. They may have its resignation, or get it by a late statement (I21): so it
    * ends them, and has the vote only when they are gone.
    */
   readonly left: readonly number[];
-  /** Of workers: old ones that were used just now. */
-  readonly sessions: readonly { readonly name: string; readonly lives: boolean }[] | null;
+  /** This very session has it. */
+  readonly resigned: boolean;
+  /** The keys of what may be resignations. Anybody can take any advisory lock: only those of the workers' role count. */
+  readonly words: readonly string[];
 }
 
-const factsSql = `with ${activitySql}
-  select (select count(*)::int from pg_locks l, pg_control_system() c
-      where l.locktype = 'advisory' and l.granted and l.objsubid = 1
-        and (l.classid::bigint << 32) | l.objid::bigint = coalesce($1::bigint, c.system_identifier)) as holders,
+const factsSql = `with ${activitySql},
+    locks as materialized (select pid, classid::bigint, objid::bigint, objsubid from pg_locks where locktype = 'advisory' and granted),
+    own as (select pid from locks where objsubid = 2 and classid = $4 and objid = $5),
+    ours as (select * from pg_stat_activity where pg_get_userbyid(usesysid) = current_user and pid <> pg_backend_pid())
+  select (select count(*)::int from locks l, pg_control_system() c
+      where l.objsubid = 1 and (l.classid << 32) | l.objid = coalesce($1::bigint, c.system_identifier)) as holders,
     extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000 as age,
-    array(select a.pid from pg_stat_activity a
-      where a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())
-        and pg_get_userbyid(a.usesysid) = current_user and octet_length(a.application_name) < 63
-        and substring(a.application_name from $2) = substring($5::text from $2)) as left,
-    (select json_agg(json_build_object('name', w.name, 'lives', (a.wait_event = 'ClientRead' or a.state = 'active') is true))
-      from pg_stat_activity a, substring(a.application_name from $2) as w(name)
-      where w.name is not null and pg_get_userbyid(a.usesysid) = current_user and octet_length(a.application_name) < 63
-        and a.state_change between clock_timestamp() - $3 * interval '1 ms' and clock_timestamp()
-        and a.backend_start <= clock_timestamp() - $4 * interval '1 ms') as sessions`;
-
-const factsTries = 4;
-
-/**
- * A backend that ends gives up its lock before it leaves pg_stat_activity (P44): it would pass for one whose worker has let go. It neither works
- * nor waits for its client. Nor does one that is just between the two, so that is asked again.
- */
-async function factsOfVote({ client }: SessionContext, values: unknown[]): Promise<Facts | undefined> {
-  for (let tries = 1; ; tries++) {
-    const [facts] = (await client.query<Facts>(factsSql, values)).rows;
-    if (tries === factsTries || (facts?.sessions ?? []).every(({ lives }) => lives)) return facts;
-  }
-}
+    array(select a.pid from ours a where a.pid in (select pid from own)
+      or a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())
+        and octet_length(a.application_name) < 63 and substring(a.application_name from $2) = substring($3::text from $2)) as left,
+    pg_backend_pid() in (select pid from own) as resigned,
+    array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as words`;
 
 /**
  * Whoever has the vote judges by primary_conninfo, and writes over it: there stands who fought for it and was asked to promote. What
@@ -116,17 +111,17 @@ async function isInForce({ client }: SessionContext): Promise<boolean> {
   return rows[0]?.source === 'command line';
 }
 
-async function giveBack(session: SessionContext): Promise<void> {
-  await session.client.query(
-    `select pg_advisory_unlock_all(), set_config('idle_session_timeout', '0', false)`,
-  );
-  const { rows } = await session.client.query<{ left: number }>(
-    `select count(*)::int as left from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()`,
+/** A lock of the transaction outlasts the unlocking of all: whoever gets the vote finds the resignation. */
+const resignSql = `select pg_try_advisory_xact_lock_shared($1::int, $2::int), pg_advisory_unlock_all(),
+  pg_try_advisory_lock_shared($1::int, $2::int), set_config('idle_session_timeout', '0', false)`;
+
+export async function release(session: SessionContext, resigns: boolean): Promise<Answer> {
+  const { client } = session;
+  if (resigns) await client.query(resignSql, resignationOf(session, session.ownName));
+  else await client.query(`select pg_advisory_unlock_all(), set_config('idle_session_timeout', '0', false)`);
+  const { rows } = await client.query<{ left: number }>(
+    `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
   );
   if (rows[0]?.left !== 0) throw new CommandError('closed', 'advisory locks are left after giving back');
-}
-
-export async function release(session: SessionContext): Promise<Answer> {
-  await giveBack(session);
   return { kind: 'released' };
 }

@@ -66,28 +66,17 @@ describe('a master and its standby', { concurrency: false }, () => {
     await gate.end();
   });
 
-  test('P44 a backend that ends shows without its lock, as idle, and does not wait for its client', async () => {
+  test('P44 a lock of the transaction outlasts pg_advisory_unlock_all, beside one of the session with the same key', async () => {
     const { master } = servers;
-    const next = await master.connect();
-    await next.query(`create function look(holder int) returns text language plpgsql as $$ begin
-      perform pg_advisory_xact_lock(1);
-      return (select concat_ws(' ', state, wait_event) from pg_stat_get_activity(holder)); end $$`);
-    // The moment is short. Many more locks, of which some are given up after that one, make it longer.
-    const lookWhileItEnds = async () => {
-      const holder = await master.connect();
-      const pid = await valueOn(holder, 'select pg_backend_pid()');
-      await holder.query('select count(pg_advisory_lock(i)) from generate_series(1, 2000) i');
-      const looking = valueOn(next, `select look(${pid})`);
-      await until('the next one waits', () =>
-        isTrue(master, 'exists (select from pg_locks where not granted)'),
-      );
-      discardClient(holder);
-      return looking;
-    };
-    let shown: unknown = null;
-    for (let tries = 0; shown === null && tries < 300; tries++) shown = await lookWhileItEnds();
-    assert.match(String(shown), /^idle(?! ClientRead)/);
-    await next.end();
+    const holder = await master.connect();
+    const isLocked = () =>
+      isTrue(master, `exists (select from pg_locks where locktype = 'advisory' and objid = 44)`);
+    await holder.query(`select pg_advisory_lock_shared(1, 44);
+      begin; select pg_advisory_xact_lock_shared(1, 44), pg_advisory_unlock_all()`);
+    assert.equal(await isLocked(), true);
+    await holder.query('commit');
+    assert.equal(await isLocked(), false);
+    await holder.end();
   });
 
   test('P9 a receiver may start with the old primary_conninfo when the new one shows, and none was there', async () => {

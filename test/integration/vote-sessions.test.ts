@@ -57,7 +57,7 @@ describe('a vote', { concurrency: false }, () => {
     assert.equal(await holder.isGranted(), true);
     assert.equal(await elsewhere.isGranted(), false);
     assert.equal(await lockCount('n1'), 1, 'what was not granted is given back');
-    await holder.answer({ kind: 'release' });
+    await holder.answer({ kind: 'release', resigns: false });
     assert.equal(await elsewhere.isGranted(), true);
     assert.equal(await holder.isGranted(), false);
   });
@@ -66,7 +66,7 @@ describe('a vote', { concurrency: false }, () => {
     const first = await sessionTo('n1', 'n1');
     const second = await sessionTo('n1', 'n2');
     for (let i = 0; i < 3; i++) assert.equal(await first.isGranted(), true);
-    await first.answer({ kind: 'release' });
+    await first.answer({ kind: 'release', resigns: false });
     assert.equal(await lockCount('n1'), 0);
     assert.equal(await second.isGranted(), true);
   });
@@ -109,7 +109,7 @@ describe('a vote', { concurrency: false }, () => {
     await setTo('host=nowhere');
     assert.equal(await session.isGranted(), false);
     await until('the server has reloaded', () => session.isGranted());
-    await session.answer({ kind: 'release' });
+    await session.answer({ kind: 'release', resigns: false });
     // What can never come into force is no reason.
     await setTo(before);
     await server.query('select pg_reload_conf()');
@@ -119,25 +119,6 @@ describe('a vote', { concurrency: false }, () => {
     assert.equal(await session.isGranted(), true);
     await setTo(before);
     await server.writeSettings();
-  });
-
-  test('tells which workers are there without it, by sessions that were used just now and are old enough (A12)', async () => {
-    const workers = async (knownMs = 0) => {
-      const answer = await asking.answer({ kind: 'try-vote', knownMs });
-      assert.ok(answer.kind === 'vote' && answer.granted, JSON.stringify(answer));
-      return [...new Set(answer.workers)].sort();
-    };
-    const asking = await sessionTo('n1', 'n1', 'postgres', 12_000);
-    const left = await sessionTo('n1', 'n2');
-    await left.answer({ kind: 'renew' });
-    assert.deepEqual(await workers(), ['n1', 'n2']);
-    // A quarter of lease_ttl.
-    await servers.master.query('select pg_sleep(3.1)');
-    assert.deepEqual(await workers(), ['n1']);
-    await left.answer({ kind: 'renew' });
-    assert.deepEqual(await workers(), ['n1', 'n2']);
-    assert.deepEqual(await workers(3000), ['n1', 'n2']);
-    assert.deepEqual(await workers(600_000), []);
   });
 
   test('is had only when the sessions that its worker has left behind are gone, and those of others stay (I21)', async () => {

@@ -16,7 +16,7 @@ import { promote } from './promotion-model.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
 import { shapedRow } from './shapes.js';
-import { giveBack, tryVote } from './vote-model.js';
+import { release, tryVote } from './vote-model.js';
 
 export interface BackendContext {
   /** Whose worker asks. */
@@ -49,9 +49,9 @@ export function* runCommand(session: Session, command: Command, context: Backend
     case 'renew':
       return { kind: 'renewed' };
     case 'try-vote':
-      return yield* tryVote(session, context.host, command.knownMs);
+      return yield* tryVote(session, context.host, command.nodes);
     case 'release':
-      yield* giveBack(session);
+      yield* release(session, command.resigns);
       return { kind: 'released' };
     case 'follow':
       requireRecovery(server, true);

@@ -27,7 +27,6 @@ export type Mistake =
   | 'rejoin-blind'
   | 'handover-unmarked'
   | 'holders-uncounted'
-  | 'ending-sessions-count'
   | 'left-sessions-stay'
   | 'error-keeps-session'
   | 'looks-read-node-info';

@@ -46,7 +46,7 @@ export const mutationsOfRest: readonly Mutation[] = [
     schedule: 'A12',
     replacements: one(
       'core/votes/lease.js',
-      'linkOf(k, voter.name)?.vote?.workers.includes(name) === true',
+      'linkOf(k, voter.name)?.vote?.resigned.includes(name) === true',
       'linkOf(k, voter.name)?.vote != null',
     ),
     unguarded: true,

@@ -201,8 +201,8 @@ export const mutationsOfVotes: readonly Mutation[] = [
     schedule: 'B8',
     replacements: one(
       'core/votes/lease.js',
-      "link.releasing = !send(k, turn, link, { kind: 'release' });",
-      "send(k, turn, link, { kind: 'release' });",
+      'link.releasing = !sendRelease(k, turn, link);',
+      'sendRelease(k, turn, link);',
     ),
     play: 'A4 the former master',
     caughtBy: ['L1', 'L2'],

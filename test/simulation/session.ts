@@ -23,8 +23,8 @@ export class Session {
   /** It notices that only when its statement is over. */
   goesOn = false;
   locked = false;
-  /** Its backend ends: the lock is gone, and pg_stat_activity shows it for a moment more (P44). */
-  isEnding = false;
+  /** It has the lock that is its worker's resignation. */
+  resigned = false;
   /** idle_session_timeout in true ms; 0 = none. */
   idleTimeoutMs = 0;
   idleSince: number;

@@ -1,11 +1,10 @@
 /** The vote of a modelled server, taken and given back statement by statement, as src/postgres/votes.ts does it. */
 import type { Answer } from '../../src/core/events.js';
-import { recentlyUsedMs } from '../../src/core/types.js';
 import { StatementFailure } from './committing.js';
 import type { Host } from './host.js';
 import type { Session } from './session.js';
 
-export function* tryVote(session: Session, host: Host, knownMs: number): Generator<null, Answer> {
+export function* tryVote(session: Session, host: Host, nodes: readonly string[]): Generator<null, Answer> {
   const { server } = session;
   const { leaseTtlMs } = host.settings;
   session.idleTimeoutMs = leaseTtlMs / server.clock.rate;
@@ -21,43 +20,34 @@ export function* tryVote(session: Session, host: Host, knownMs: number): Generat
   if (got && host.triesFailOn === server.name) {
     // The lock survives the failure (P5).
     if (host.mistakes.has('error-keeps-session'))
-      return { kind: 'vote', granted: false, birthAgeMs, workers: [] };
+      return { kind: 'vote', granted: false, birthAgeMs, resigned: [] };
     throw new StatementFailure('speaks', 'canceling statement due to statement timeout');
   }
   const isOnlyHolder = server.locks.size === 1 || host.mistakes.has('holders-uncounted');
   const left = got && isOnlyHolder && !host.mistakes.has('left-sessions-stay') ? leftBehind(session) : [];
   for (const other of left) server.endSession(other, 'cut', 'ended by its worker');
   const granted = got && isOnlyHolder && left.length === 0 && isInForce(session);
+  const resigned = nodes.filter((name) =>
+    [...server.sessions].some((other) => other !== session && other.owner === name && other.resigned),
+  );
   if (!granted) {
     yield null;
-    yield* giveBack(session);
+    yield* release(session, session.resigned);
+  } else if (session.resigned) {
+    yield null;
+    session.resigned = false;
   }
-  return { kind: 'vote', granted, birthAgeMs, workers: workersAtWork(session, host, knownMs) };
+  return { kind: 'vote', granted, birthAgeMs, resigned };
 }
 
 /** Those that its worker has lost, of which the voter has not heard. */
 function leftBehind(session: Session): readonly Session[] {
   const all = [...session.server.sessions];
-  return all
-    .slice(0, all.indexOf(session))
-    .filter(({ kind, owner }) => kind === 'worker' && owner === session.owner);
-}
-
-/** Those with a session there that is `knownMs` old and was used just now. */
-function workersAtWork(
-  { server }: Session,
-  { settings, mistakes }: Host,
-  knownMs: number,
-): readonly string[] {
-  const workers: string[] = [];
-  const recentMs = recentlyUsedMs(settings.leaseTtlMs);
-  for (const { kind, running, idleSince, bornAt, owner, isEnding } of server.sessions) {
-    if (isEnding && !mistakes.has('ending-sessions-count')) continue;
-    const idleMs = running ? 0 : server.clock.ageMs(idleSince);
-    const isKnown = kind === 'worker' && server.tracksActivity && server.clock.ageMs(bornAt) >= knownMs;
-    if (isKnown && idleMs >= 0 && idleMs <= recentMs) workers.push(owner);
-  }
-  return workers;
+  const place = all.indexOf(session);
+  return all.filter(
+    ({ kind, owner, resigned }, i) =>
+      kind === 'worker' && owner === session.owner && (i < place || (i > place && resigned)),
+  );
 }
 
 /** What others wrote there is judged, and written over. */
@@ -68,7 +58,8 @@ function isInForce({ server, configuration }: Session): boolean {
   return false;
 }
 
-export function* giveBack(session: Session): Generator<null, void> {
+export function* release(session: Session, resigns: boolean): Generator<null, void> {
+  session.resigned = resigns;
   session.server.unlock(session);
   session.idleTimeoutMs = 0;
   yield null;

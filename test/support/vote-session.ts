@@ -62,7 +62,7 @@ export class VoteSession {
   }
 
   async isGranted(): Promise<boolean> {
-    const answer = await this.answer({ kind: 'try-vote', knownMs: 0 });
+    const answer = await this.answer({ kind: 'try-vote', nodes: [] });
     assert.equal(answer.kind, 'vote');
     return answer.kind === 'vote' && answer.granted;
   }

@@ -32,7 +32,7 @@ function keeper(voters: number, syncNeeded: number, put: (k: Keeper) => void = (
   } as unknown as Registry;
   for (const name of names) {
     const link = k.links.get(name) ?? newLink(name, renewedAt);
-    link.vote = { renewedAt, grantedAt: renewedAt, ttlMs: settingsOfN1.leaseTtlMs, workers: [] };
+    link.vote = { renewedAt, grantedAt: renewedAt, ttlMs: settingsOfN1.leaseTtlMs, resigned: [] };
     link.lastAlive = renewedAt;
     k.links.set(name, link);
   }

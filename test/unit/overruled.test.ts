@@ -29,7 +29,7 @@ function decideBeside(newest: Registry): readonly string[] {
     link.lastAlive = k.now;
     link.obsAt = k.now;
     link.obsDoneAt = k.now;
-    link.vote = name === 'n1' ? { renewedAt: k.now, ttlMs: 10_000, grantedAt: k.now, workers: [] } : null;
+    link.vote = name === 'n1' ? { renewedAt: k.now, ttlMs: 10_000, grantedAt: k.now, resigned: [] } : null;
     link.obs = look({
       nodeName: name,
       inRecovery: false,

@@ -18,7 +18,7 @@ function catchingUp(held: readonly string[]): readonly Effect[] {
   for (const link of k.links.values()) {
     link.session = 'open';
     link.obs = look({ inRecovery: true, received: parseLsn('0/5000000'), registry: k.registry });
-    if (held.includes(link.voter)) link.vote = { renewedAt: 1, grantedAt: 1, ttlMs: 10_000, workers: [] };
+    if (held.includes(link.voter)) link.vote = { renewedAt: 1, grantedAt: 1, ttlMs: 10_000, resigned: [] };
   }
   const turn = newTurn();
   startElection(k, turn, 'failover', null, 1);

@@ -41,7 +41,7 @@ for (const slept of [false, true]) {
     const k = master();
     for (const name of names) {
       const link = linkTo(k, name);
-      link.vote = { renewedAt: k.now, grantedAt: k.now, ttlMs: settingsOfN1.leaseTtlMs, workers: [] };
+      link.vote = { renewedAt: k.now, grantedAt: k.now, ttlMs: settingsOfN1.leaseTtlMs, resigned: [] };
       send(k, newTurn(), link, { kind: 'renew' });
     }
     if (slept) lapseVotes(k);
@@ -51,11 +51,11 @@ for (const slept of [false, true]) {
 
   test(`a vote that is granted ${slept ? 'after a sleep is none' : 'at once is held'}`, () => {
     const k = master();
-    for (const name of names) send(k, newTurn(), linkTo(k, name), { kind: 'try-vote', knownMs: 0 });
+    for (const name of names) send(k, newTurn(), linkTo(k, name), { kind: 'try-vote', nodes: [] });
     if (slept) lapseVotes(k);
     k.role = { kind: 'idle' };
     for (const name of names)
-      answers(k, name, { kind: 'vote', granted: true, birthAgeMs: 1e9, workers: [], ttlMs: 10_000 });
+      answers(k, name, { kind: 'vote', granted: true, birthAgeMs: 1e9, resigned: [], ttlMs: 10_000 });
     assert.equal(hasLease(k), !slept);
   });
 }

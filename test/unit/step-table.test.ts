@@ -131,7 +131,7 @@ const events: readonly KeeperEvent[] = [
     ).map((failure): KeeperEvent => ({ kind: 'session-lost', voter, attempt: 1, failure, detail: 'x' })),
     { kind: 'answer', voter, id: 1, answer: { kind: 'renewed' } },
     { kind: 'answer', voter, id: 2, answer: { kind: 'done' } },
-    { kind: 'answer', voter, id: 3, answer: { kind: 'vote', granted: true, birthAgeMs: 1e9, workers: [] } },
+    { kind: 'answer', voter, id: 3, answer: { kind: 'vote', granted: true, birthAgeMs: 1e9, resigned: [] } },
     { kind: 'answer', voter, id: 4, answer: { kind: 'observed', observation: observation(true, null) } },
     { kind: 'answer', voter, id: 5, answer: { kind: 'wish', file: null, readable: true, effective: '' } },
   ]),
@@ -176,7 +176,7 @@ test('a lease lost at once, because its voters restarted, may be claimed for as 
       keeper.role = newMaster(keeper, null, undefined);
       for (const link of keeper.links.values()) {
         link.session = 'open';
-        link.vote = { renewedAt, grantedAt: 0, ttlMs: settingsOfN1.leaseTtlMs, workers: [] };
+        link.vote = { renewedAt, grantedAt: 0, ttlMs: settingsOfN1.leaseTtlMs, resigned: [] };
       }
     },
     'n1',

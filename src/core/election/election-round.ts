@@ -1,7 +1,7 @@
 /** One round of an election: how it begins, changes its phase, is given up, and what of it may be believed. */
 
 import type { Election, ElectionPhase } from '../election-state.js';
-import { endSession, linkOf, ownLink, seenSince } from '../links.js';
+import { linkOf, ownLink, seenSince } from '../links.js';
 import { enterStandby, retire } from '../own-server/own-server.js';
 import { handoverIn } from '../plan.js';
 import type { Keeper, Link } from '../state.js';
@@ -80,7 +80,6 @@ export function abandon(
   pauseMs: number,
   blocked: string | null = null,
 ): void {
-  endOlderSessions(k, turn, e);
   releaseVotes(k, turn);
   if (e.cause === 'failover') {
     enterStandby(k, k.now + pauseMs);
@@ -95,17 +94,6 @@ export function abandon(
   e.startedAt = k.now + pauseMs;
   e.round += 1;
   wake(k, turn, e.pauseUntil);
-}
-
-/**
- * A claim with k_r = 0 may acknowledge to its end. Sessions from before its begin would be T old by then, and say without their locks that it has
- * let go (isGivenUpBy): the next ones are new.
- */
-function endOlderSessions(k: Keeper, turn: Turn, { giveUpAt }: Election): void {
-  if (giveUpAt === null || (k.registry?.syncNeeded ?? 0) > 0) return;
-  const begunAt = giveUpAt - failoverTimeMs(k.settings);
-  for (const link of k.links.values())
-    if (link !== ownLink(k) && link.session === 'open' && link.openedAt < begunAt) endSession(k, turn, link);
 }
 
 /** The freeze begins again with the votes in hand, by new looks. To give them back would have a slow voter come late in every round. */

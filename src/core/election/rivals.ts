@@ -12,7 +12,7 @@ import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
-import { heldVoters, isGivenUpBy, missedUntil } from '../votes/lease.js';
+import { hasResigned, heldVoters, missedUntil } from '../votes/lease.js';
 import { isPointedAt } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
@@ -83,14 +83,14 @@ function showedSyncToRival({ obs }: Link): boolean {
   return (obs?.registry?.syncWished ?? 0) > 0;
 }
 
-/** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have lost the votes. */
+/** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have resigned. */
 function rivals(k: Keeper, e: Election): readonly Voter[] {
   const held = new Set(heldVoters(k).map(({ name }) => name));
   // The row that took its vote away, or gave it one, may be on no majority.
   const before = foughtOver(k).flatMap(({ obs }) => [...everybody(obs?.registry ?? null).values()]);
   const all = new Map([...before, ...votersOf(k)].map((voter) => [voter.name, voter]));
   return [...all.values()].filter(({ kind, name }) => {
-    if (kind !== 'node' || name === k.settings.name || isGivenUpBy(k, name)) return false;
+    if (kind !== 'node' || name === k.settings.name || hasResigned(k, name)) return false;
     const link = linkOf(k, name);
     if (!held.has(name) || link === undefined || !isFresh(k, e, link) || link.obs === null) return true;
     return !link.obs.inRecovery || isAskedToPromote(link.obs);

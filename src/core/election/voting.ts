@@ -7,7 +7,7 @@ import { mustBeRemade } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { due, note, randomBetween, type Turn } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
-import { heldVoters, isForced, isGivenUpBy, missedUntil, neededVotes, tryVotes } from '../votes/lease.js';
+import { hasResigned, heldVoters, isForced, missedUntil, neededVotes, tryVotes } from '../votes/lease.js';
 import { abandon, enterPhase, isFresh, staysStandby } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
@@ -87,30 +87,17 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   if (e.leaseIsOver) return false;
   const silentAt = leaseEndsAt(k, e);
   if (k.now < silentAt) {
-    // A master that hands over tells by its sessions that it has let go; one of them may just be missing.
+    // A master that hands over resigns; one of its sessions may just be missing.
     const handed = isHandedTo(k.registry, k.settings.name);
     const what = handed ? 'asking again' : 'waiting for T';
     note(k, turn, 'election-aborted', { why: `the lease of ${e.oldMaster} may still run; ${what}` });
-    const pauseMs = leasePauseMs(k, e, silentAt - k.now);
+    const pauseMs = silentAt - k.now;
     abandon(k, turn, e, handed ? Math.min(handedPauseMs, pauseMs) : pauseMs);
     return true;
   }
   // Only a wait stays true. That it has let go may rest on a vote that was reset since: asked again when every vote has answered.
   e.leaseIsOver = k.registry?.syncNeeded === 0 && Number.isFinite(silentAt);
   return false;
-}
-
-/**
- * A former master whose worker lives without its server is never silent; that it has let go shows just after its worker looked at the
- * voters (`recentlyUsedMs`), which it does more often than every half of lease_ttl. T is no multiple of the interval of its looks: tried at the end of each T, every try would fall into the
- * same moment between two of them.
- */
-function leasePauseMs(k: Keeper, e: Election, leftMs: number): number {
-  const lives = votersOf(k).some((voter) => {
-    const trace = linkOf(k, voter.name)?.trace;
-    return trace?.master === e.oldMaster && k.now - trace.saidAt < k.settings.leaseTtlMs / 2;
-  });
-  return lives ? randomBetween(k, 0.3, 1) * leftMs : leftMs;
 }
 
 /**
@@ -124,14 +111,14 @@ function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
   return mustBeRemade(obs, ours) && obs.ballot <= (ours.registry?.epoch ?? 0);
 }
 
-/** The former master: seen as a standby, or known to have given up its votes. */
+/** The former master: seen as a standby, or its worker has resigned. */
 export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   // By a look of this round: what it was before says nothing of a server that was promoted since.
   const link = masterLink(k);
   const seen = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
   // And by its row of that time: the handover may have been called off since, and the server be the master again.
   const isStandby = seen !== null && staysStandby(seen, k.registry) && staysStandby(seen, seen.registry);
-  return isStandby || isGivenUpBy(k, oldMaster);
+  return isStandby || hasResigned(k, oldMaster);
 }
 
 /**

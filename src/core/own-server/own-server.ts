@@ -70,13 +70,8 @@ export function enterDown(k: Keeper, turn: Turn, wasMaster: boolean): void {
   turn.effects.push({ kind: 'inspect-server' });
 }
 
-/**
- * Ends every process of the own server and marks its data directory, then (when asked) starts it as a standby. Until it is dead no old
- * session without the lock may say that this worker gave something up (isGivenUpBy): the next ones are new.
- */
+/** Ends every process of the own server and marks its data directory, then (when asked) starts it as a standby. */
 export function retire(k: Keeper, turn: Turn): void {
-  for (const link of k.links.values())
-    if (link.vote === null && link !== ownLink(k)) endSession(k, turn, link);
   k.role = { kind: 'down', wasMaster: true, since: k.now, server: 'retiring', retryAt: k.now, tries: 0 };
   turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });
 }
@@ -197,6 +192,8 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
         return;
       }
       note(k, turn, 'server-retired');
+      // Whoever gets these votes in the next millisecond must find that with them.
+      k.resigns = true;
       releaseVotes(k, turn);
       // Dead for certain, whether or not the news has come through the socket yet.
       endSession(k, turn, ownLink(k));

@@ -6,7 +6,7 @@ import { missedOn } from '../lease-trace.js';
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, isIdle, send, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from '../types.js';
+import { leaseMarginMs, type Registry, type Voter } from '../types.js';
 
 /** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee (protocol section 6). */
 export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
@@ -106,15 +106,6 @@ export function renewVotes(k: Keeper, turn: Turn): void {
   }
 }
 
-/**
- * A worker may have sessions without the lock while its server acknowledges: one that was started beside it, while its claim runs, T at
- * most; and one whose votes were reset, or whose claim has failed, until the server is dead, for which others give it T as well
- * (its sessions are new ones then: own-server.ts). Only a session that is older says that its worker gave something up.
- */
-function actedOnAfterMs(k: Keeper): number {
-  return failoverTimeMs(k.settings) + leaseMarginMs(k.settings);
-}
-
 /** Tries for every vote not held, each at most every `everyMs`. */
 export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyMs: number): void {
   for (const voter of voters) {
@@ -126,7 +117,7 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
       continue;
     }
     if (due(k, turn, link.refusedAt + everyMs) && isIdle(link))
-      send(k, turn, link, { kind: 'try-vote', knownMs: actedOnAfterMs(k) });
+      send(k, turn, link, { kind: 'try-vote', nodes: [...everybody(k.registry).keys()] });
   }
 }
 
@@ -153,12 +144,12 @@ export function ownYouthMs(k: Keeper): number {
 }
 
 /**
- * Votes of which the former master certainly knows that it lost them: its worker has a session there that does not hold
- * the lock, for so long that it has acted on that. A session that ended on the voter's side alone (a firewall's reset) leaves its holder believing until ttl.
+ * Its worker has said so on a majority of the voters, whose votes are held here (resignation.ts). A free vote says nothing: a session that ended
+ * on the voter's side alone (a firewall's reset) leaves its holder believing until ttl.
  */
-export function isGivenUpBy(k: Keeper, name: string): boolean {
-  const given = votersOf(k).filter((voter) => linkOf(k, voter.name)?.vote?.workers.includes(name) === true);
-  return given.length >= neededVotes(k);
+export function hasResigned(k: Keeper, name: string): boolean {
+  const told = votersOf(k).filter((voter) => linkOf(k, voter.name)?.vote?.resigned.includes(name) === true);
+  return told.length >= neededVotes(k);
 }
 
 /** Takes in the answer to a try. */
@@ -170,16 +161,17 @@ export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
     link.refusedAt = k.now;
     return;
   }
+  link.resigned = false;
   if (isTooYoung(k, link, arrived.answer.birthAgeMs)) {
     link.refusedAt = k.now;
-    send(k, turn, link, { kind: 'release' });
+    sendRelease(k, turn, link);
     return;
   }
   link.vote = {
     renewedAt: arrived.sentAt,
     grantedAt: k.now,
     ttlMs: arrived.answer.ttlMs ?? k.settings.leaseTtlMs,
-    workers: arrived.answer.workers,
+    resigned: arrived.answer.resigned,
   };
 }
 
@@ -202,13 +194,7 @@ export function canSpare(k: Keeper, voter: Voter): boolean {
 export function letLeave(k: Keeper, turn: Turn, leaves: (voter: Voter) => boolean): void {
   for (const voter of everybody(k.registry).values()) {
     const link = linkOf(k, voter.name);
-    if (
-      link === undefined ||
-      !leaves(voter) ||
-      !isVoteGood(k, link) ||
-      !send(k, turn, link, { kind: 'release' })
-    )
-      continue;
+    if (link === undefined || !leaves(voter) || !isVoteGood(k, link) || !sendRelease(k, turn, link)) continue;
     link.vote = null;
     return;
   }
@@ -224,13 +210,20 @@ export function releaseVote(k: Keeper, turn: Turn, link: Link): void {
   if (link.vote === null && !trying) return;
   link.vote = null;
   link.lastHeldAt = Number.NEGATIVE_INFINITY;
-  // An answer to a try could still be a vote. Other sessions are kept: as old ones they say that this worker gave the vote up.
+  // An answer to a try could still be a vote.
   if (trying) endSession(k, turn, link);
-  else link.releasing = !send(k, turn, link, { kind: 'release' });
+  else link.releasing = !sendRelease(k, turn, link);
 }
 
 /** Votes that were given up while something ran on their session. */
 export function finishReleases(k: Keeper, turn: Turn): void {
   for (const link of k.links.values())
-    if (link.releasing) link.releasing = link.session === 'open' && !send(k, turn, link, { kind: 'release' });
+    if (link.releasing) link.releasing = link.session === 'open' && !sendRelease(k, turn, link);
+}
+
+/** Leaves that session without the vote, and with this worker's resignation or without. */
+export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
+  const isSent = send(k, turn, link, { kind: 'release', resigns: k.resigns });
+  if (isSent) link.resigned = k.resigns;
+  return isSent;
 }

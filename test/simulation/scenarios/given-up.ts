@@ -1,16 +1,11 @@
 /** With sync off a former master is known to have given up its lease, or its lease is waited for (I21): who may pass for the first. */
 import { ballotIsNoSign } from './between-looks.js';
 import { expectDead, resetVotes, standsAlone, takesNobody } from './circumstances.js';
+import { endsWhenSeen } from './late-words.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, stopsStreaming, takesNoStandby } from './streams.js';
 import { silenceIsSilence } from './unseen.js';
-
-const anySession = one(
-  'core/votes/lease.js',
-  'return failoverTimeMs(k.settings) + leaseMarginMs(k.settings);',
-  'return 0;',
-);
 
 /** The session of that candidate ends, and what it has asked for on it is not done any more. */
 function losesItsBallot(stage: Stage, name: string, candidate: string, andThen: () => void): void {
@@ -44,8 +39,8 @@ export const givenUp: readonly Scenario[] = [
       stage.run(2000);
     },
     without: {
-      rule: 'a session without the lock says something only when it is so old that its worker has acted on that',
-      replacements: anySession,
+      rule: 'a worker resigns when its server is dead, not while it ends it',
+      replacements: one('core/votes/resignation.js', 'role.wasMaster ? false : null', 'true'),
       shows: /^S[13]: |n1 is dead/,
     },
   },
@@ -72,11 +67,6 @@ export const givenUp: readonly Scenario[] = [
       stage.cluster.world.after(1500, () => stage.host('n1').resumeWorker());
       expectDead(stage, 'n1', 'promoting');
       stage.run(5000);
-    },
-    without: {
-      rule: 'a session without the lock says something only when it is so old that its worker has acted on that',
-      replacements: anySession,
-      shows: /^S[13]: |n1 is dead/,
     },
   },
   {
@@ -188,7 +178,11 @@ export const givenUp: readonly Scenario[] = [
     },
     without: {
       rule: 'what a worker did not hear while it was frozen is no silence of the master',
-      replacements: one('core/election/voting.js', 'k.seenByPeerAt, missedUntil(k)', 'k.seenByPeerAt'),
+      replacements: [
+        ...one('core/election/voting.js', 'k.seenByPeerAt, missedUntil(k)', 'k.seenByPeerAt'),
+        // That its session is gone would do.
+        ...endsWhenSeen,
+      ],
       shows: /^S[13]: |n1 is dead/,
     },
   },
@@ -222,7 +216,7 @@ export const givenUp: readonly Scenario[] = [
   },
   {
     name: 'I21 the server of the master cannot be started again, and its worker lives on',
-    why: 'that worker is never silent for T, and that it has let go shows only just after its looks',
+    why: 'that worker is never silent for T, and its votes were gone before it could resign with them',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.server('n1').startFails = true;
@@ -232,8 +226,8 @@ export const givenUp: readonly Scenario[] = [
       stage.untilAnyMaster(['n2', 'n3'], 150_000);
     },
     without: {
-      rule: 'the end of a lease whose holder lives is not awaited in step with it',
-      replacements: one('core/election/voting.js', 'randomBetween(k, 0.3, 1) * leftMs', 'leftMs'),
+      rule: 'a worker resigns in new sessions too',
+      replacements: one('core/step.js', 'tellResignation(k, turn);', ''),
       shows: /is master/,
     },
   },

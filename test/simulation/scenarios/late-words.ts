@@ -3,13 +3,16 @@ import { writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
+/** The core that takes a session for over lease_ttl after the last word that it has seen. */
+export const endsWhenSeen = one(
+  'core/lease-trace.js',
+  'Math.max(k.seenByPeerAt, k.now)',
+  'Math.max(k.seenByPeerAt, Math.min(k.now, endsAt))',
+);
+
 const without: Without = {
   rule: 'a session that was not seen to end by its silence may have been used until it is missed',
-  replacements: one(
-    'core/lease-trace.js',
-    'Math.max(k.seenByPeerAt, k.now)',
-    'Math.max(k.seenByPeerAt, Math.min(k.now, endsAt))',
-  ),
+  replacements: endsWhenSeen,
   shows: /^S1: /,
 };
 

@@ -2,7 +2,7 @@
 import type { ReasonCode } from '../../../src/core/reasons.js';
 import type { Cluster } from '../cluster.js';
 import { takesNobody, writesOn } from './circumstances.js';
-import { one, type Scenario, type Without } from './scenario.js';
+import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { takesNoStandby } from './streams.js';
 
@@ -14,13 +14,6 @@ export const remembersLetGo = one('core/election/voting.js', ' && Number.isFinit
 export function keepsLeftSessions({ hosts }: Cluster): void {
   for (const host of hosts) host.mistakes.add('left-sessions-stay');
 }
-
-const without: Without = {
-  rule: 'who takes a vote ends the sessions that it has left behind there',
-  replacements: [],
-  inModel: keepsLeftSessions,
-  shows: /^S1: /,
-};
 
 /** n1 is lost. For a moment what n2 sends is answered by resets, of which the voters hear nothing; it connects anew and is elected. */
 function electedOnNewSessions(stage: Stage, until: ReasonCode): void {
@@ -36,7 +29,7 @@ function electedOnNewSessions(stage: Stage, until: ReasonCode): void {
 }
 
 /** Only the session that has the lock. */
-function endHolder(stage: Stage, voter: string): void {
+export function endHolder(stage: Stage, voter: string): void {
   const server = stage.server(voter);
   for (const session of [...server.locks.values()]) server.endSession(session, 'cut', 'ended by the voter');
 }
@@ -95,7 +88,6 @@ export const leftSessions: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n3'], 30_000);
       stage.server('n1').startFails = false;
     },
-    without,
   },
   {
     name: 'I21 the same when it has just become master',
@@ -112,7 +104,6 @@ export const leftSessions: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n3'], 30_000);
       stage.server('n1').startFails = false;
     },
-    without,
   },
   {
     name: 'I21 a master takes the vote of a stray back by a new session, leaves others theirs, and the new one is reset',
@@ -133,7 +124,6 @@ export const leftSessions: readonly Scenario[] = [
         for (const name of ['n2', 'n3']) endHolder(stage, name);
         stage.host('n2').resumeWorker();
       }),
-    without,
   },
   {
     name: 'I21 a master leaves votes to its strays in turn, and one that the candidate took is reset and had again',
@@ -153,8 +143,8 @@ export const leftSessions: readonly Scenario[] = [
         stage.heal('n2', 'n5');
       }),
     without: {
-      rule: 'that the former master has let go is judged again with the votes that are still there',
-      replacements: remembersLetGo,
+      rule: 'a vote that is given back is no resignation, and one that is gone from here counts no more',
+      replacements: [...one('core/votes/lease.js', 'resigns: k.resigns', 'resigns: true'), ...remembersLetGo],
       shows: /^S1: /,
     },
   },

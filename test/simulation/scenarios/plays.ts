@@ -37,6 +37,7 @@ import { passedOver } from './passed-over.js';
 import { pauses } from './pauses.js';
 import { remembered } from './remembered.js';
 import { removed } from './removed.js';
+import { resignations } from './resignations.js';
 import { restarts } from './restarts.js';
 import { rights } from './rights.js';
 import type { Scenario } from './scenario.js';
@@ -105,6 +106,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   hearsay,
   'late-words': lateWords,
   'second-claims': secondClaims,
+  resignations,
   'left-sessions': leftSessions,
   'old-marks': oldMarks,
   emptied,

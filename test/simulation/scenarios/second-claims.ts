@@ -1,4 +1,4 @@
-/** Sync off: a claim that begins anew has old sessions, and those without their locks say that it has let go (I4, I21). */
+/** Sync off: a claim that begins anew gives votes back while its server acknowledges (I4, I21). */
 import { restartWorker, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import { takesNoStandby } from './streams.js';
@@ -6,7 +6,7 @@ import { takesNoStandby } from './streams.js';
 export const secondClaims: readonly Scenario[] = [
   {
     name: 'I4 the claim of a restarted worker begins anew, its own vote is not free yet, and its checkpointer is busy',
-    why: 'it gives the other votes back on sessions older than T, and its hold is not in force',
+    why: 'it gives the other votes back, and its hold is not in force',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       const server = stage.server('n1');
@@ -36,8 +36,12 @@ export const secondClaims: readonly Scenario[] = [
       }
     },
     without: {
-      rule: 'a claim that gives votes back ends the sessions that are older than it',
-      replacements: one('core/election/election-round.js', 'endOlderSessions(k, turn, e);', ''),
+      rule: 'a worker does not resign while its claim has an end',
+      replacements: one(
+        'core/votes/resignation.js',
+        'role.giveUpAt === null && isUnderHold(k, role)',
+        'true',
+      ),
       shows: /^S1: /,
     },
   },

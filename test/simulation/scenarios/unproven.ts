@@ -1,6 +1,5 @@
 /** Sync off: what is believed of a lease, a hold or a promotion does not show where it is looked for (I4, I21, I22). */
 import { cutMark } from '../../../src/core/worker-names.js';
-import { mistakenly } from '../mutation.js';
 import { leaveSession, restartWorker, takesNobody, waitsToPromote, writesOn } from './circumstances.js';
 import { keepsLeftSessions } from './left-sessions.js';
 import { one, type Scenario } from './scenario.js';
@@ -37,13 +36,12 @@ function hasLongName(stage: Stage, name: string): void {
       if (session.owner === name) session.shownAs = `${name}${cutMark}`;
 }
 
-/** The backends of that worker get no processor there between giving up their locks and leaving pg_stat_activity (P44). */
+/** The backends of that worker get no processor there between giving up their locks and leaving pg_stat_activity. */
 function endsSlowly(stage: Stage, voter: string, worker: string): void {
   const server = stage.server(voter);
   const forgetSession = server.forgetSession.bind(server);
   server.forgetSession = (session) => {
     if (session.owner !== worker) return forgetSession(session);
-    session.isEnding = true;
     server.unlock(session);
     server.after(30, () => forgetSession(session));
   };
@@ -118,12 +116,6 @@ export const unproven: readonly Scenario[] = [
       stage.host('n1').killWorker();
       writesOn(stage, all, 20_000);
       opens();
-    },
-    without: {
-      rule: 'a session that is ending does not say that its worker gave the vote up',
-      replacements: [],
-      inModel: (cluster) => mistakenly(cluster, 'ending-sessions-count'),
-      shows: /^S[13]: /,
     },
   },
   {

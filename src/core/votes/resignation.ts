@@ -1,0 +1,61 @@
+/**
+ * The word by which a former master spares the others the wait for its lease (I21): "my server acknowledges nothing until I have a majority again".
+ * It is a lock in this worker's session on each voter, and goes where the worker gets that vote. So who finds it on a majority, and has those
+ * votes, knows that it is still true: no time enters into that, and nothing is concluded from what a worker has not done.
+ */
+import { isUndecided, isUnderHold, staysStandby } from '../election/election-round.js';
+import { ownLink } from '../links.js';
+import { isAskedToPromote } from '../ranking.js';
+import type { Keeper } from '../state.js';
+import type { Turn } from '../turn.js';
+import { failoverTimeMs } from '../types.js';
+import { sendRelease } from './lease.js';
+
+/** Before anything may be sent in a role: a vote that is given back takes the word along. */
+export function trackResignation(k: Keeper): void {
+  k.isHarmless = isHarmless(k) ?? k.isHarmless;
+  k.resigns = k.isHarmless && mayBeWaitedFor(k);
+}
+
+/** On the voters whose votes are not held here, and in every new session. */
+export function tellResignation(k: Keeper, turn: Turn): void {
+  for (const link of k.links.values())
+    if (link.resigned !== k.resigns && link.vote === null) sendRelease(k, turn, link);
+}
+
+/** Can the own server acknowledge only after this worker has won a majority? Null = nothing new is known. */
+function isHarmless(k: Keeper): boolean | null {
+  const { role } = k;
+  switch (role.kind) {
+    case 'master':
+      return false;
+    case 'electing':
+      if (!isUndecided(role)) return false;
+      return role.cause === 'claim' ? role.giveUpAt === null && isUnderHold(k, role) : isPlainStandby(k);
+    case 'down':
+      if (role.server === 'crashed' || role.server === 'retired' || role.server === 'starting') return true;
+      return role.wasMaster ? false : null;
+    case 'rejoining':
+      return true;
+    case 'starting':
+    case 'idle':
+    case 'standby':
+      return isPlainStandby(k);
+  }
+}
+
+/** What the worker before has asked of that server may not show yet. Its lease is over after T. */
+function isPlainStandby(k: Keeper): boolean | null {
+  const { obs } = ownLink(k);
+  if (obs === null) return null;
+  if (!staysStandby(obs, obs.registry) || isAskedToPromote(obs)) return false;
+  return k.role.kind === 'standby' && k.now - k.startedAt >= failoverTimeMs(k.settings) ? true : null;
+}
+
+/** Others go by the row that they know, or by the ballot of a promotion that has written none. A cluster at rest has no such locks. */
+function mayBeWaitedFor({ role, registry, settings, links }: Keeper): boolean {
+  if (registry?.master === settings.name || (role.kind === 'down' && role.wasMaster)) return true;
+  for (const { session, obs } of links.values())
+    if (session === 'open' && obs?.registry?.master === settings.name) return true;
+  return false;
+}
