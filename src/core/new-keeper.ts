@@ -53,6 +53,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     leads: false,
     isHarmless: false,
     resigns: false,
+    lastOwnRow: null,
     namesInDoubt: true,
     safeNames: null,
     rowInDoubt: true,

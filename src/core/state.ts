@@ -202,6 +202,8 @@ export interface Keeper {
   isHarmless: boolean;
   /** It is so, and the voters are told (votes/resignation.ts). */
   resigns: boolean;
+  /** What the own server showed last, also when it is dead. */
+  lastOwnRow: Registry | null;
   /** The own server's files may have a hold whose reload got lost, of this worker or the one before. A single walsender may have read it. */
   namesInDoubt: boolean;
   /** The last names of this reign that kept the promise of every row that others may go by; null = those of the next look. */

@@ -75,6 +75,8 @@ export class Host implements Machine {
   /** On that server its tries for the vote fail after the lock is taken. */
   triesFailOn: string | null = null;
   listensTo: string | null = null;
+  /** The node name of its next worker, where that is not the name of the host. */
+  goesBy: string | null = null;
   readonly clock: HostClock;
   readonly guard: GuardModel;
   /** The machine went on after a pause: when, and how much monotonic time it lost. */
@@ -134,7 +136,11 @@ export class Host implements Machine {
     this.#backlog = [];
     this.clock.forget();
     this.listensTo = null;
-    const settings = shapedSettings(this.settings, this.name, this.world.random.integer(1, 0x7fff_ffff));
+    const settings = shapedSettings(
+      this.settings,
+      this.goesBy ?? this.name,
+      this.world.random.integer(1, 0x7fff_ffff),
+    );
     this.world.say(this.name, 'worker starts');
     try {
       this.worker = new this.#workerClass(

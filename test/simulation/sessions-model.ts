@@ -234,7 +234,7 @@ export class SessionsModel implements VoterSessions {
       connection.send(1, () => host.run(() => this.lose(kept, result, result)));
       return;
     }
-    result.owner = host.name;
+    result.owner = host.goesBy ?? host.name;
     result.token = kept.token;
     connection.send(1, () =>
       host.run(() => {

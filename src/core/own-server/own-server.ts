@@ -16,6 +16,7 @@ import type { Keeper, Role } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, pollDeadlineMs } from '../types.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../votes/lease.js';
+import { leadsAnotherByItsName } from '../votes/resignation.js';
 import { watchVoters } from '../watch/looking.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
 import { enterRejoin, growingPauseMs, lookAnew } from './rejoin.js';
@@ -85,7 +86,8 @@ function back(k: Keeper, turn: Turn, wasMaster: boolean): void {
 export function decideDown(k: Keeper, turn: Turn, role: Down): void {
   const link = ownLink(k);
   // The others are looked at all the while: who is master may have changed when this server comes back.
-  watchVoters(k, turn, link);
+  // Not by a namesake of the master: its looks would pass for that one's.
+  if (!leadsAnotherByItsName(k)) watchVoters(k, turn, link);
   if (role.server === 'retiring' || role.server === 'starting') return;
   if (isHandingOver(role)) return afterHandover(k, turn, decideHandoverStop(k, turn, role));
   if (role.server === 'retire-again') {

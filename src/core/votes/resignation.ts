@@ -3,18 +3,28 @@
  * It is a lock in this worker's session on each voter, and goes where the worker gets that vote. So who finds it on a majority, and has those
  * votes, knows that it is still true: no time enters into that, and nothing is concluded from what a worker has not done.
  */
-import { isUndecided, isUnderHold, staysStandby } from '../election/election-round.js';
+import { isUndecided, isUnderHold } from '../election/election-round.js';
 import { ownLink } from '../links.js';
 import { isAskedToPromote } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import type { Turn } from '../turn.js';
 import { failoverTimeMs } from '../types.js';
 import { sendRelease } from './lease.js';
+import { isSameVoter } from './same-voter.js';
 
 /** Before anything may be sent in a role: a vote that is given back takes the word along. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
-  k.resigns = k.isHarmless && mayBeWaitedFor(k);
+  k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
+  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !leadsAnotherByItsName(k);
+}
+
+/** This host was given up, and the master has its name at an address of which the own server knew nothing. */
+export function leadsAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
+  if (registry?.master !== settings.name || lastOwnRow === null) return false;
+  const master = registry.voters.find(({ name }) => name === settings.name);
+  if (master === undefined) return false;
+  return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, master));
 }
 
 /** On the voters whose votes are not held here, and in every new session. */
@@ -34,7 +44,7 @@ function isHarmless(k: Keeper): boolean | null {
       return role.cause === 'claim' ? role.giveUpAt === null && isUnderHold(k, role) : isPlainStandby(k);
     case 'down':
       if (role.server === 'crashed' || role.server === 'retired' || role.server === 'starting') return true;
-      return role.wasMaster ? false : null;
+      return role.wasMaster ? false : isPlainStandby(k);
     case 'rejoining':
       return true;
     case 'starting':
@@ -48,8 +58,9 @@ function isHarmless(k: Keeper): boolean | null {
 function isPlainStandby(k: Keeper): boolean | null {
   const { obs } = ownLink(k);
   if (obs === null) return null;
-  if (!staysStandby(obs, obs.registry) || isAskedToPromote(obs)) return false;
-  return k.role.kind === 'standby' && k.now - k.startedAt >= failoverTimeMs(k.settings) ? true : null;
+  if (!obs.inRecovery || isAskedToPromote(obs)) return false;
+  const isKnown = k.role.kind === 'standby' || k.role.kind === 'down';
+  return isKnown && k.now - k.startedAt >= failoverTimeMs(k.settings) ? true : null;
 }
 
 /** Others go by the row that they know, or by the ballot of a promotion that has written none. A cluster at rest has no such locks. */

@@ -23,6 +23,7 @@ import { liveness } from './liveness.js';
 import { locks } from './locks.js';
 import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
+import { namesakes } from './namesakes.js';
 import { newcomers } from './newcomers.js';
 import { newerRows } from './newer-rows.js';
 import { oldMarks } from './old-marks.js';
@@ -51,6 +52,7 @@ import { syncSet } from './sync-set.js';
 import { tooLate } from './too-late.js';
 import { unnoticed } from './unnoticed.js';
 import { unproven } from './unproven.js';
+import { unresigned } from './unresigned.js';
 import { unseen } from './unseen.js';
 import { voterChanges } from './voters.js';
 import { votes } from './votes.js';
@@ -107,6 +109,8 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'late-words': lateWords,
   'second-claims': secondClaims,
   resignations,
+  namesakes,
+  unresigned,
   'left-sessions': leftSessions,
   'old-marks': oldMarks,
   emptied,
