@@ -9,7 +9,7 @@ import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
 import { followConninfo, mustStopFirst } from '../watch/following.js';
-import { abandon, enterPhase, failClaim, meetsSync, staysStandby } from './election-round.js';
+import { abandon, enterPhase, failClaim, meetsSync } from './election-round.js';
 import { followersStopped } from './stopping.js';
 
 const catchUpBoundMs = 10_000;
@@ -85,11 +85,11 @@ function giveUpInTime(k: Keeper, turn: Turn, e: Election, source: Voter): void {
 
 /**
  * A master whose handover is called off starts with the names that it had. This node may have been frozen for a promotion since, and would
- * let commits of the epoch before go.
+ * let commits of the epoch before go. Its row does not tell: people may have ended the request as it stopped.
  */
 function mayAcknowledgeAgain(k: Keeper, source: Voter, obs: Observation): boolean {
   if (!meetsSync(k) || obs.names === holdNames || obs.registry?.master !== source.name) return false;
-  return !staysStandby(obs, obs.registry);
+  return !(obs.inRecovery && obs.fenced);
 }
 
 function holdSource(k: Keeper, turn: Turn, e: Election, source: Voter): void {

@@ -1,5 +1,6 @@
 /** A handover that is called off after somebody else was promoted (I8, I28). */
 import { targetOf } from '../configuration.js';
+import { withOpenRequest } from '../planned-work-model.js';
 import { insistOnSwitchover, seemsDead, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -7,7 +8,7 @@ import type { Stage } from './stage.js';
 const three = ['n2', 'n3', 'n4'];
 
 /** Its stream breaks, and its wal_retrieve_retry_interval is long: it asks for no other one before it is pointed anew. */
-function losesStream(stage: Stage, name: string): void {
+export function losesStream(stage: Stage, name: string): void {
   const { recovery } = stage.server(name);
   const startupStep = recovery.startupStep.bind(recovery);
   const { primaryConninfo } = recovery.configuration;
@@ -15,6 +16,41 @@ function losesStream(stage: Stage, name: string): void {
     if (recovery.configuration.primaryConninfo !== primaryConninfo) startupStep();
   };
   stage.resetStream(name);
+}
+
+function catchesUpWithIt(stage: Stage, atStop: () => void): void {
+  const server = stage.server('n1');
+  stage.at('n1', 'handing-over', () => {
+    for (const name of three) losesStream(stage, name);
+    atStop();
+  });
+  // A supervisor.
+  stage.at('n1', 'handover-stopped', () => server.start());
+  insistOnSwitchover(stage, 'n2');
+  stage.untilDecided('n1', 'handover-stopped');
+  stage.cut('n5', three);
+  stage.run(stage.expectDecided('handover-stopped').at + 14_000 - stage.now);
+  stage.at('n2', 'promoting', () => {
+    stage.isolate('n2');
+    for (const voter of ['n1', 'n3', 'n4']) stage.endSessionOn(voter, 'n2');
+    stage.heal('n1', 'n3');
+  });
+  stage.setPaths(three, ['n1'], 'reject');
+  stage.endSessionOn('n1', 'n3');
+  stage.run(3);
+  seemsDead(stage, 'n1', three);
+  stage.untilDecision('n2', 'promoting');
+  const pointed = () => targetOf(stage.server('n3').configuration.primaryConninfo).host === 'n1';
+  stage.until('n3 is pointed at n1', pointed, 4000);
+  stage.host('n3').killWorker();
+  stage.untilDecided('n1', 'handover-broken-off');
+  stage.until('it is restarted', () => server.life !== 'up');
+  stage.host('n1').stallWorker();
+  stage.until('n1 is writable', () => server.writable);
+  writesOn(stage, ['n1'], 1000);
+  stage.powerOff('n1', 'n3');
+  stage.heal(['n2', 'n4', 'n5'], ['n2', 'n4', 'n5']);
+  stage.untilMaster('n2', 200_000);
 }
 
 export const calledOff: readonly Scenario[] = [
@@ -27,45 +63,39 @@ export const calledOff: readonly Scenario[] = [
       neverMaster: ['n4', 'n5'],
       settings: { keepaliveCount: 12 },
     },
-    play(stage) {
-      const server = stage.server('n1');
-      stage.at('n1', 'handing-over', () => {
-        for (const name of three) losesStream(stage, name);
-      });
-      // A supervisor.
-      stage.at('n1', 'handover-stopped', () => server.start());
-      insistOnSwitchover(stage, 'n2');
-      stage.untilDecided('n1', 'handover-stopped');
-      stage.cut('n5', three);
-      stage.run(stage.expectDecided('handover-stopped').at + 14_000 - stage.now);
-      stage.at('n2', 'promoting', () => {
-        stage.isolate('n2');
-        for (const voter of ['n1', 'n3', 'n4']) stage.endSessionOn(voter, 'n2');
-        stage.heal('n1', 'n3');
-      });
-      stage.setPaths(three, ['n1'], 'reject');
-      stage.endSessionOn('n1', 'n3');
-      stage.run(3);
-      seemsDead(stage, 'n1', three);
-      stage.untilDecision('n2', 'promoting');
-      const pointed = () => targetOf(stage.server('n3').configuration.primaryConninfo).host === 'n1';
-      stage.until('n3 is pointed at n1', pointed, 4000);
-      stage.host('n3').killWorker();
-      stage.untilDecided('n1', 'handover-broken-off');
-      stage.until('it is restarted', () => server.life !== 'up');
-      stage.host('n1').stallWorker();
-      stage.until('n1 is writable', () => server.writable);
-      writesOn(stage, ['n1'], 1000);
-      stage.powerOff('n1', 'n3');
-      stage.heal(['n2', 'n4', 'n5'], ['n2', 'n4', 'n5']);
-      stage.untilMaster('n2', 200_000);
-    },
+    play: (stage) => catchesUpWithIt(stage, () => undefined),
     without: {
       rule: 'a master whose handover may be called off gets the hold before a candidate streams from it',
       replacements: one(
         'core/election/catch-up.js',
         'if (mayAcknowledgeAgain(k, source, sourceObs))',
         'if (false)',
+      ),
+      shows: /S1|S2/,
+    },
+  },
+  {
+    name: 'I8 the same, and people have ended the request as the master stops',
+    why: 'its own row tells of no handover, and its worker calls one off all the same',
+    setting: {
+      nodes: 5,
+      names: 'ANY 1 (n2, n3)',
+      neverMaster: ['n4', 'n5'],
+      settings: { keepaliveCount: 12 },
+    },
+    play(stage) {
+      catchesUpWithIt(stage, () => {
+        stage.setPaths(['n2'], ['n1', 'n5'], 'reject');
+        const row = stage.row('n1');
+        stage.server('n1').writeRow(withOpenRequest({ ...row, version: row.version + 1 }, null));
+      });
+    },
+    without: {
+      rule: 'only the fence tells that a former master stays a standby, not its row',
+      replacements: one(
+        'core/election/catch-up.js',
+        'obs.inRecovery && obs.fenced',
+        'obs.inRecovery && (obs.fenced || !obs.registry.nodes.some((node) => node.request))',
       ),
       shows: /S1|S2/,
     },
