@@ -5,6 +5,7 @@ import { ballots } from './ballots.js';
 import { betweenLooks } from './between-looks.js';
 import { byHand } from './by-hand.js';
 import { calledOff } from './called-off.js';
+import { takenAlong } from './taken-along.js';
 import { clocks } from './clocks.js';
 import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
@@ -116,6 +117,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   emptied,
   'slow-replay': slowReplay,
   'called-off': calledOff,
+  'taken-along': takenAlong,
 };
 
 export function playNamed(text: string): Scenario {
