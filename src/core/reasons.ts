@@ -104,6 +104,7 @@ export const reasons = {
   'handed-over': '{target} has everything up to {end}; giving it the votes',
   'handover-broken-off':
     'handing over to {target} is broken off: {why}; starting this server again as master',
+  'handover-not-resumed': 'the own server is not started as the master it was: {detail}',
   'pools-paused': 'PgBouncer is paused after {tookMs} ms; clients wait',
   'pools-resumed': 'PgBouncer is resumed: {resumed} of {named} were paused',
   'pools-resume-failed': 'PgBouncer is not resumed: {detail}; it is tried on',
@@ -176,6 +177,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'switchover-refused',
   'switchover-failed',
   'handover-broken-off',
+  'handover-not-resumed',
   'pools-resume-failed',
   'pools-paused-too-long',
   'cluster-paused',

@@ -35,6 +35,22 @@ export function wasHandingOver(dataDirectory: string): boolean {
   }
 }
 
+/**
+ * Takes `standby.signal` away from a server whose handover is called off. Throws where somebody has started it since the stop: others have
+ * taken that standby for one that stays so, and it may have followed another master. Asked again for one that is started in this very moment.
+ */
+export function allowMasterAgain(dataDirectory: string, signal: { remove(): void; restore(): void }): void {
+  const wasStarted = () =>
+    serverProcesses(dataDirectory).length > 0 ||
+    ['archive-recovery', 'shut-down-in-recovery'].includes(readControlFile(dataDirectory).state);
+  if (!wasStarted()) {
+    signal.remove();
+    if (!wasStarted()) return;
+    signal.restore();
+  }
+  throw new Error('somebody else has started the server since its stop; it can only be elected again');
+}
+
 export interface StopRequest {
   readonly dataDirectory: string;
   /** stop_command, where something else manages the server. */

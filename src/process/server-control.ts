@@ -6,7 +6,7 @@ import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { LostWal } from '../core/events.js';
 import { fencedConninfo } from '../core/watch/following.js';
-import { type CleanStop, forgetHandover, stopCleanly } from './clean-stop.js';
+import { allowMasterAgain, type CleanStop, forgetHandover, stopCleanly } from './clean-stop.js';
 import { changeConfiguration, replaceFile, tryToCreateFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
@@ -156,7 +156,10 @@ class LocalServerControl implements ServerControl {
       this.forbidWritableStart();
       const changes = withoutRecoveryTarget(this.#data);
       if (Object.keys(changes).length > 0) changeConfiguration(this.#autoConf, changes);
-    } else rmSync(this.#standbySignal, { force: true });
+    } else {
+      const remove = () => rmSync(this.#standbySignal, { force: true });
+      allowMasterAgain(this.#data, { remove, restore: () => this.forbidWritableStart() });
+    }
     forgetHandover(this.#data);
     if (serverProcesses(this.#data).length === 0) removeStaleLocks(this.#data);
     const failure = await this.#startOnce(boundMs);

@@ -26,6 +26,7 @@ export type Mistake =
   | 'signal-last'
   | 'rejoin-blind'
   | 'handover-unmarked'
+  | 'standby-made-master'
   | 'holders-uncounted'
   | 'left-sessions-stay'
   | 'error-keeps-session'

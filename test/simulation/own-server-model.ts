@@ -14,6 +14,8 @@ export class OwnServerModel implements OwnServer {
   readonly #host: Host;
   readonly #emit: Emit;
   #gone = false;
+  /** When the server was last stopped for a handover. */
+  #stoppedAt = 0;
 
   constructor(host: Host, emit: Emit) {
     this.#host = host;
@@ -75,6 +77,7 @@ export class OwnServerModel implements OwnServer {
     let over = false;
     const { generation } = this.#host;
     server.handingOver = true;
+    this.#stoppedAt = world.now;
     if (!mistakes.has('handover-unmarked')) server.standbySignal = true;
     stopForHandover(server, () => {
       if (over || this.#gone || this.#host.generation !== generation) return;
@@ -92,6 +95,9 @@ export class OwnServerModel implements OwnServer {
   start(as: 'standby' | 'master'): void {
     const { server, world } = this.#host;
     this.#later(world.random.tail(50, 500), () => {
+      const wasStarted = server.bornAt >= this.#stoppedAt;
+      if (as === 'master' && wasStarted && !this.#host.mistakes.has('standby-made-master'))
+        return this.#startFailed('somebody else has started the server');
       server.standbySignal = as === 'standby';
       // pg_ctl restart: a server that runs is stopped first.
       server.stop(() => {

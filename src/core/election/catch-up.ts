@@ -6,10 +6,9 @@ import { formatLsn } from '../lsn.js';
 import { compareWal, isOtherHistory, isRowless, isSettled, logEndOf, originsFrom } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
-import { holdNames, type Observation, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
 import { followConninfo, mustStopFirst } from '../watch/following.js';
-import { abandon, enterPhase, failClaim, meetsSync } from './election-round.js';
+import { abandon, enterPhase, failClaim } from './election-round.js';
 import { followersStopped } from './stopping.js';
 
 const catchUpBoundMs = 10_000;
@@ -44,7 +43,6 @@ export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
   if (source === undefined || self === undefined || !sourceObs || own.obs === null)
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   if (!e.sent.has('follow')) {
-    if (mayAcknowledgeAgain(k, source, sourceObs)) return holdSource(k, turn, e, source);
     const mayGetMore = isRowless(sourceObs) || mustStopFirst(sourceObs, e.epoch);
     if (mayGetMore && !followersStopped(k, turn, e)) return;
     if (
@@ -74,29 +72,8 @@ export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
     e.startedAt = k.now;
     return enterPhase(k, e, 'freeze');
   }
-  giveUpInTime(k, turn, e, source);
-}
-
-function giveUpInTime(k: Keeper, turn: Turn, e: Election, source: Voter): void {
-  if (!due(k, turn, e.phaseAt + catchUpBoundMs)) return;
-  note(k, turn, 'election-aborted', { why: `could not stream the difference from ${source.name}` });
-  abandon(k, turn, e, randomBetween(k, 500, 1500));
-}
-
-/**
- * A master whose handover is called off starts with the names that it had. This node may have been frozen for a promotion since, and would
- * let commits of the epoch before go. Its row does not tell: people may have ended the request as it stopped.
- */
-function mayAcknowledgeAgain(k: Keeper, source: Voter, obs: Observation): boolean {
-  if (!meetsSync(k) || obs.names === holdNames || obs.registry?.master !== source.name) return false;
-  return !(obs.inRecovery && obs.fenced);
-}
-
-function holdSource(k: Keeper, turn: Turn, e: Election, source: Voter): void {
-  const link = linkOf(k, source.name);
-  if (link?.vote) {
-    if (e.sent.has('hold')) observe(k, turn, link, 10);
-    else if (send(k, turn, link, { kind: 'set-names', names: holdNames })) e.sent.add('hold');
+  if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
+    note(k, turn, 'election-aborted', { why: `could not stream the difference from ${source.name}` });
+    abandon(k, turn, e, randomBetween(k, 500, 1500));
   }
-  giveUpInTime(k, turn, e, source);
 }

@@ -3,10 +3,9 @@
 import type { Election, ElectionPhase } from '../election-state.js';
 import { linkOf, ownLink, seenSince } from '../links.js';
 import { enterStandby, retire } from '../own-server/own-server.js';
-import { handoverIn } from '../plan.js';
 import type { Keeper, Link } from '../state.js';
 import { due, note, send, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, holdNames, type Observation, type Registry, type Voter } from '../types.js';
+import { failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
 import { heldVoters, releaseVotes } from '../votes/lease.js';
 import { isPointedAt } from '../watch/following.js';
 import { streamsFrom } from '../watch/suspicion.js';
@@ -189,10 +188,5 @@ export function formerMasterIsHere(
   const obs = linkOf(k, registry.master)?.obs;
   const isSelf = registry.master === k.settings.name;
   if (!obs || obs.registry?.epoch !== registry.epoch) return false;
-  return isSelf ? e.cause === 'claim' || obs.readToEnd : staysStandby(obs, registry) && obs.readToEnd;
-}
-
-/** Of the master of that row. In a handover that is broken off it is started as the master again, until its files are marked. */
-export function staysStandby(obs: Observation, registry: Registry | null): boolean {
-  return obs.inRecovery && (obs.fenced || handoverIn(registry) === null);
+  return isSelf ? e.cause === 'claim' || obs.readToEnd : obs.inRecovery && obs.readToEnd;
 }

@@ -12,13 +12,20 @@ import { ownLink } from '../links.js';
 import { retire } from '../own-server/own-server.js';
 import { isLeftAlone, isPausedMaster } from '../pause.js';
 import type { Arrived, Keeper, Link } from '../state.js';
-import { due, note, type Turn } from '../turn.js';
+import { due, note, send, type Turn } from '../turn.js';
 import { holdNames } from '../types.js';
 import { releaseVotes } from '../votes/lease.js';
 import { watchVoters } from '../watch/looking.js';
 import { walkGather } from './candidacy.js';
 import { walkCatchUp } from './catch-up.js';
-import { abandon, failClaim, holdMeanwhile, isUndecided, waitUnderHold } from './election-round.js';
+import {
+  abandon,
+  failClaim,
+  holdMeanwhile,
+  isUndecided,
+  isUnderHold,
+  waitUnderHold,
+} from './election-round.js';
 import { ingestFreeze, walkFreeze } from './freeze.js';
 import { newPausedMaster } from './new-master.js';
 import { ingestPromotion, walkPromotion } from './promotion.js';
@@ -47,11 +54,13 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
       return;
     }
     // Cut off, a worker that was started anew cannot know whether the pause is over: commits wait until it can.
-    if (isPausedMaster(k) && own.obs?.names === holdNames) return waitUnderHold(k, turn);
+    const isHeld = own.obs?.names === holdNames && (e.holdProven || !needsProof(k));
+    if (isPausedMaster(k) && isHeld) return waitUnderHold(k, turn);
     return failClaim(k, turn, 'no majority of votes in time');
   }
   if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
+  if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) proveHoldMeanwhile(k, turn, e);
   for (let i = 0; i < phasesPerStep; i++) {
     const before = e.phase;
     walkPhase(k, turn, e);
@@ -59,6 +68,17 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     if (e.phase === before) break;
   }
   watchOthers(k, turn, e);
+}
+
+/** That pause may be on no majority, and with k_r = 0 nothing but the hold stops this server once its guard stands down (I4). */
+function needsProof(k: Keeper): boolean {
+  return isPausedMaster(k) && k.registry?.syncNeeded === 0 && !isLeftAlone(k);
+}
+
+function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {
+  if (e.holdProven || !isUnderHold(k, e) || !due(k, turn, e.holdAskedAt + k.settings.keepaliveTimeMs / 2))
+    return;
+  if (send(k, turn, ownLink(k), { kind: 'prove-hold' })) e.holdAskedAt = k.now;
 }
 
 /**

@@ -8,7 +8,7 @@ import type { Keeper } from '../state.js';
 import { due, note, randomBetween, type Turn } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
 import { hasResigned, heldVoters, isForced, missedUntil, neededVotes, tryVotes } from '../votes/lease.js';
-import { abandon, enterPhase, isFresh, staysStandby } from './election-round.js';
+import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
 /** How long to try for votes that a dying worker is about to give back. */
@@ -115,9 +115,7 @@ function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
 export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   // By a look of this round: what it was before says nothing of a server that was promoted since.
   const link = masterLink(k);
-  const seen = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
-  // And by its row of that time: the handover may have been called off since, and the server be the master again.
-  const isStandby = seen !== null && staysStandby(seen, k.registry) && staysStandby(seen, seen.registry);
+  const isStandby = link !== undefined && seenSince(link, e.startedAt) && link.obs?.inRecovery === true;
   return isStandby || hasResigned(k, oldMaster);
 }
 

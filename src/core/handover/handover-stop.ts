@@ -73,7 +73,7 @@ export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverS
   return 'wait';
 }
 
-/** Who else started it meanwhile has a standby there: this worker's own start ends that one first. */
+/** Who else started it meanwhile has a standby there, which stays one: then this worker's own start fails. */
 function untilWritable(k: Keeper, turn: Turn, since: number): HandoverStep {
   const own = ownLink(k);
   if (own.session !== 'open' || own.openedAt < since) return 'wait';
@@ -114,8 +114,11 @@ export function ingestHandoverStop(k: Keeper, turn: Turn, role: Down, event: Kee
     endSession(k, turn, ownLink(k));
     return 'wait';
   }
-  if (event.kind === 'server-started' && role.server === 'resuming' && !event.ok) return 'retire';
   if (event.kind === 'server-started' && role.server === 'resuming') {
+    if (!event.ok) {
+      note(k, turn, 'handover-not-resumed', { detail: event.detail });
+      return 'retire';
+    }
     const own = ownLink(k);
     if (own.session === 'none') own.retryAt = k.now;
   }

@@ -41,8 +41,6 @@ export function judgeRequest(
     return refused(
       `the configuration files of ${k.settings.name} have a mistake, and it could not come back; pgkeeper check names the line`,
     );
-  // By that mark others tell that a server in a handover will not be started as the master again (staysStandby). It goes within moments, if it may.
-  if (obs.fenced) return late ? refused(markedText(k)) : { kind: 'wait' };
   const settled = isAtRest(m, registry);
   if (!settled && !late) return { kind: 'wait' };
   const nodes = registry.nodes.filter(({ kind, name }) => kind === 'node' && name !== k.settings.name);
@@ -64,10 +62,6 @@ export function judgeRequest(
   if (target !== null) return { kind: 'target', target };
   if (asked.length === 0) return refused(`${request.target} is not registered`);
   return refused(judged.map(({ problem }) => problem).join('; '));
-}
-
-function markedText({ settings }: Keeper): string {
-  return `pg_keeper.fenced is still on for ${settings.name}; pgkeeper check tells whether its worker lacks the right to reset it`;
 }
 
 function refused(why: string): Verdict {

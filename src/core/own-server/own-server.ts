@@ -16,7 +16,7 @@ import type { Keeper, Role } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, pollDeadlineMs } from '../types.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../votes/lease.js';
-import { leadsAnotherByItsName } from '../votes/resignation.js';
+import { leadsAnotherByItsName } from '../votes/same-voter.js';
 import { watchVoters } from '../watch/looking.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
 import { enterRejoin, growingPauseMs, lookAnew } from './rejoin.js';
@@ -195,7 +195,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       }
       note(k, turn, 'server-retired');
       // Whoever gets these votes in the next millisecond must find that with them.
-      k.resigns = true;
+      k.resigns = !leadsAnotherByItsName(k);
       releaseVotes(k, turn);
       // Dead for certain, whether or not the news has come through the socket yet.
       endSession(k, turn, ownLink(k));

@@ -10,21 +10,13 @@ import type { Keeper } from '../state.js';
 import type { Turn } from '../turn.js';
 import { failoverTimeMs } from '../types.js';
 import { sendRelease } from './lease.js';
-import { isSameVoter } from './same-voter.js';
+import { leadsAnotherByItsName } from './same-voter.js';
 
 /** Before anything may be sent in a role: a vote that is given back takes the word along. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
   k.resigns = k.isHarmless && mayBeWaitedFor(k) && !leadsAnotherByItsName(k);
-}
-
-/** This host was given up, and the master has its name at an address of which the own server knew nothing. */
-export function leadsAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
-  if (registry?.master !== settings.name || lastOwnRow === null) return false;
-  const master = registry.voters.find(({ name }) => name === settings.name);
-  if (master === undefined) return false;
-  return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, master));
 }
 
 /** On the voters whose votes are not held here, and in every new session. */

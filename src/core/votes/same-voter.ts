@@ -1,5 +1,6 @@
 /** Is it the same server that votes under that name? */
 import { keywordOf } from '../conninfo.js';
+import type { Keeper } from '../state.js';
 import type { Registry, Voter } from '../types.js';
 
 const addressKeywords = ['host', 'hostaddr', 'port'] as const;
@@ -21,4 +22,12 @@ export function isSameVoter(a: Voter, b: Voter): boolean {
 export function isReplaced({ voters, nodes, master }: Registry, name: string): boolean {
   const voter = voters.find((one) => one.name === name);
   return name !== master && voter !== undefined && !nodes.some((node) => isSameVoter(node, voter));
+}
+
+/** This host was given up, and the master has its name at an address of which the own server knew nothing. */
+export function leadsAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
+  if (registry?.master !== settings.name || lastOwnRow === null) return false;
+  const master = registry.voters.find(({ name }) => name === settings.name);
+  if (master === undefined) return false;
+  return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, master));
 }

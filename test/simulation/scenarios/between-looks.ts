@@ -1,5 +1,6 @@
 /** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
 import { openRequest } from '../../../src/core/plan.js';
+import { makesStandbyMaster } from './called-off.js';
 import { insistOnSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
 import { remembersLetGo } from './left-sessions.js';
 import { one, type Scenario, type Without } from './scenario.js';
@@ -97,7 +98,7 @@ export const betweenLooks: readonly Scenario[] = [
       stage.run(50);
       stage.host('n2').stallWorker();
       stage.cut('n1', 'n2');
-      stage.until('the handover is called off', () => openRequest(stage.row('n3')) === null);
+      stage.until('the handover is over', () => openRequest(stage.row('n3')) === null);
       stage.run(100);
       const others = ['n2', 'n3', 'n4', 'n5'];
       stage.cut('n1', others);
@@ -105,14 +106,7 @@ export const betweenLooks: readonly Scenario[] = [
       stage.host('n2').resumeWorker();
       stage.run(30_000);
     },
-    without: {
-      rule: 'a look at the former master is judged by the row that it showed',
-      // Asked again in the freeze, that session is over in this play.
-      replacements: [
-        ...one('core/election/voting.js', ' && staysStandby(seen, seen.registry)', ''),
-        ...remembersLetGo,
-      ],
-      shows: /S1/,
-    },
+    // Asked again in the freeze, that session is over in this play.
+    without: { ...makesStandbyMaster(/S1/), replacements: remembersLetGo },
   },
 ];

@@ -1,8 +1,9 @@
 /** A handover that is called off after somebody else was promoted (I8, I28). */
 import { targetOf } from '../configuration.js';
+import { mistakenly } from '../mutation.js';
 import { withOpenRequest } from '../planned-work-model.js';
 import { insistOnSwitchover, seemsDead, writesOn } from './circumstances.js';
-import { one, type Scenario } from './scenario.js';
+import type { Scenario, Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
 const three = ['n2', 'n3', 'n4'];
@@ -16,6 +17,21 @@ export function losesStream(stage: Stage, name: string): void {
     if (recovery.configuration.primaryConninfo !== primaryConninfo) startupStep();
   };
   stage.resetStream(name);
+}
+
+/** The worker that starts as the master again what somebody else has started as a standby. */
+export const makesStandbyMaster = (shows: RegExp): Without => ({
+  rule: 'a server that was started since its stop for a handover is never started as the master it was',
+  replacements: [],
+  inModel: (cluster) => mistakenly(cluster, 'standby-made-master'),
+  shows,
+});
+
+/** The worker of n1 has called its handover off, and ends the standby that it finds. False = that one is fenced, as it must be. */
+export function isStartedAsMaster(stage: Stage): boolean {
+  stage.untilDecided('n1', 'handover-broken-off');
+  stage.until('it is ended', () => stage.server('n1').life !== 'up');
+  return stage.decisions('handover-not-resumed', 'n1').length === 0;
 }
 
 function catchesUpWithIt(stage: Stage, atStop: () => void): void {
@@ -43,8 +59,7 @@ function catchesUpWithIt(stage: Stage, atStop: () => void): void {
   const pointed = () => targetOf(stage.server('n3').configuration.primaryConninfo).host === 'n1';
   stage.until('n3 is pointed at n1', pointed, 4000);
   stage.host('n3').killWorker();
-  stage.untilDecided('n1', 'handover-broken-off');
-  stage.until('it is restarted', () => server.life !== 'up');
+  if (!isStartedAsMaster(stage)) return;
   stage.host('n1').stallWorker();
   stage.until('n1 is writable', () => server.writable);
   writesOn(stage, ['n1'], 1000);
@@ -64,15 +79,7 @@ export const calledOff: readonly Scenario[] = [
       settings: { keepaliveCount: 12 },
     },
     play: (stage) => catchesUpWithIt(stage, () => undefined),
-    without: {
-      rule: 'a master whose handover may be called off gets the hold before a candidate streams from it',
-      replacements: one(
-        'core/election/catch-up.js',
-        'if (mayAcknowledgeAgain(k, source, sourceObs))',
-        'if (false)',
-      ),
-      shows: /S1|S2/,
-    },
+    without: makesStandbyMaster(/S1|S2/),
   },
   {
     name: 'I8 the same, and people have ended the request as the master stops',
@@ -90,14 +97,6 @@ export const calledOff: readonly Scenario[] = [
         stage.server('n1').writeRow(withOpenRequest({ ...row, version: row.version + 1 }, null));
       });
     },
-    without: {
-      rule: 'only the fence tells that a former master stays a standby, not its row',
-      replacements: one(
-        'core/election/catch-up.js',
-        'obs.inRecovery && obs.fenced',
-        'obs.inRecovery && (obs.fenced || !obs.registry.nodes.some((node) => node.request))',
-      ),
-      shows: /S1|S2/,
-    },
+    without: makesStandbyMaster(/S1|S2/),
   },
 ];

@@ -150,11 +150,7 @@ export const deposed: readonly Scenario[] = [
     },
     without: {
       rule: 'nobody catches up with a master of before',
-      replacements: [
-        ...one('core/election/freeze.js', '!link.obs.inRecovery && !isRowless(link.obs)', 'false'),
-        // The hold that such a source gets would do.
-        ...one('core/election/catch-up.js', 'if (mayAcknowledgeAgain(k, source, sourceObs))', 'if (false)'),
-      ],
+      replacements: one('core/election/freeze.js', '!link.obs.inRecovery && !isRowless(link.obs)', 'false'),
       shows: /S2/,
     },
   },

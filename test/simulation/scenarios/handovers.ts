@@ -2,6 +2,7 @@
 import { openRequest, pauseOf } from '../../../src/core/plan.js';
 import type { Registry } from '../../../src/core/types.js';
 import { withPause, withPriority } from '../planned-work-model.js';
+import { isStartedAsMaster, makesStandbyMaster } from './called-off.js';
 import { askSwitchover, insistOnSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
 import { remembersLetGo } from './left-sessions.js';
 import { one, type Scenario, type Without } from './scenario.js';
@@ -54,27 +55,21 @@ export const handovers: readonly Scenario[] = [
   },
   {
     name: 'I28 the same, and the target never answers',
-    why: 'the standby that was started is not the server which this worker starts again as the master',
+    why: 'others have taken that server for a standby that stays one',
     setting: { nodes: 5, names: '' },
     play(stage) {
-      const { epoch } = stage.row('n1');
+      const commit = stage.writeThrough('n1');
       stage.at('n1', 'handover-stopped', () => {
         stage.cut('n1', 'n2');
         stage.server('n1').start();
       });
       insistOnSwitchover(stage, 'n2');
-      stage.untilDecision('n1', 'handover-broken-off');
-      stage.untilDecided('n1', 'server-back');
-      stage.expect('it is writable', stage.server('n1').writable);
-      stage.untilMaster('n1');
-      stage.expect('under the same lease', stage.row('n1').epoch === epoch);
+      stage.expect('it is fenced', !isStartedAsMaster(stage));
+      const master = stage.untilAnyMaster(['n1', 'n2', 'n3', 'n4', 'n5']);
+      stage.expect('nothing is lost', stage.has(master, commit));
       stage.heal('n1', 'n2');
     },
-    without: {
-      rule: 'a handover that is broken off is over when its server is seen to be writable',
-      replacements: one('core/handover/handover-stop.js', ' && own.obs?.inRecovery === false', ''),
-      shows: /it is writable|n1 is master/,
-    },
+    without: makesStandbyMaster(/it is fenced/),
   },
   {
     name: 'I28 a handover that is broken off leaves the master writable',
@@ -136,8 +131,8 @@ export const handovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a master that hands over is seen as a standby, is started as the master again, and its votes are reset',
-    why: 'a standby has let go for good, except in a handover that is broken off',
+    name: 'I21 a master that hands over is seen as a standby, its votes are reset, and the handover is called off',
+    why: 'a standby has let go for good',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -152,20 +147,14 @@ export const handovers: readonly Scenario[] = [
       stage.run(3600);
       stage.cut('n1', ['n2', 'n3']);
       resetVotes(stage, 'n1', ['n2', 'n3']);
+      if (!isStartedAsMaster(stage)) return;
       stage.until('n1 is the master again', () => server.writable, 5000);
       // Its guard ends the server when the lease is over.
       stage.host('n1').stallWorker();
       stage.run(20_000);
     },
-    without: {
-      rule: 'in a handover only a fenced standby has let go',
-      // Asked again in the freeze, that session is over in this play.
-      replacements: [
-        ...one('core/election/election-round.js', '(obs.fenced || handoverIn(registry) === null)', 'true'),
-        ...remembersLetGo,
-      ],
-      shows: /S1/,
-    },
+    // Asked again in the freeze, that session is over in this play.
+    without: { ...makesStandbyMaster(/S1/), replacements: remembersLetGo },
   },
   {
     name: 'I29 a worker dies as it ends the pause, and its server is cut off later',

@@ -1,6 +1,8 @@
 /** Sync off: a master that was fenced once and still has that mark, since its role may not take it away (I21). */
+
+import { makesStandbyMaster } from './called-off.js';
 import { insistOnSwitchover, resetVotes, restartWorker, takesNobody, writesOn } from './circumstances.js';
-import { one, type Scenario } from './scenario.js';
+import type { Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
 const others = ['n3', 'n4', 'n5'];
@@ -23,7 +25,7 @@ function leadsAgainWithItsMark(stage: Stage): void {
 export const oldMarks: readonly Scenario[] = [
   {
     name: 'I21 a master with an old mark hands over, a supervisor starts its server, and the handover is called off',
-    why: 'it passes for a standby that is fenced, and is started as the master again under its lease',
+    why: 'no mark tells others which standby stays one',
     setting: { nodes: 5, names: '', neverMaster: others },
     play(stage) {
       const server = stage.server('n1');
@@ -41,7 +43,6 @@ export const oldMarks: readonly Scenario[] = [
       insistOnSwitchover(stage, 'n2');
       try {
         writesOn(stage, ['n1', 'n2'], 20_000);
-        stage.expectDecided('switchover-refused', 'n1');
       } finally {
         Reflect.deleteProperty(stage.server('n2'), 'accept');
         Reflect.deleteProperty(server, 'alterSystem');
@@ -49,10 +50,6 @@ export const oldMarks: readonly Scenario[] = [
         restartWorker(stage);
       }
     },
-    without: {
-      rule: 'a master that has the mark of a fenced server does not hand over',
-      replacements: one('core/handover/handover-target.js', 'if (obs.fenced)', 'if (false)'),
-      shows: /^S[13]: /,
-    },
+    without: makesStandbyMaster(/^S[13]: /),
   },
 ];

@@ -1,5 +1,8 @@
-/** Sync off: a claim that begins anew gives votes back while its server acknowledges (I4, I21). */
+/** Sync off: claims that give votes back, or go on without an end, while their server acknowledges (I4, I21). */
+
+import { withPause } from '../planned-work-model.js';
 import { restartWorker, takesNobody, writesOn } from './circumstances.js';
+import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 import { takesNoStandby } from './streams.js';
 
@@ -43,6 +46,29 @@ export const secondClaims: readonly Scenario[] = [
         'true',
       ),
       shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I4 a pause gets to nobody, worker and guard of that master are started anew, and its checkpointer is busy',
+    why: 'its claim goes on without an end and without a guard, under a hold that only shows',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const n1 = stage.host('n1');
+      stage.run(20_000);
+      stage.isolate('n1');
+      const row = stage.row('n1');
+      n1.server.writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
+      n1.server.checkpointerBusyUntil = stage.now + 40_000;
+      killWorkerAndGuard(n1);
+      stage.run(200);
+      n1.startWorker();
+      stage.run(20_000);
+      writesOn(stage, ['n1', 'n2', 'n3'], 30_000);
+    },
+    without: {
+      rule: 'the claim of a paused master goes on without an end only under a hold that is proven',
+      replacements: one('core/election/election.js', 'e.holdProven || !needsProof(k)', 'true'),
+      shows: /^S[13]: /,
     },
   },
 ];

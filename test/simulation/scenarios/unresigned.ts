@@ -45,14 +45,5 @@ export const unresigned: readonly Scenario[] = [
       n1.startWorker();
       mustServe(stage, 120_000);
     },
-    without: {
-      rule: 'a worker resigns for a standby whose handover it has not begun itself',
-      replacements: one(
-        'core/votes/resignation.js',
-        '!obs.inRecovery ||',
-        '!obs.inRecovery || !obs.fenced ||',
-      ),
-      shows: /^L1: /,
-    },
   },
 ];
