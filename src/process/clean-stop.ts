@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
-import { createFile } from './configuration-change.js';
+import { createFile, replaceFile } from './configuration-change.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js';
 
@@ -35,20 +35,24 @@ export function wasHandingOver(dataDirectory: string): boolean {
   }
 }
 
+export const startedByOthers =
+  'somebody else has started the server since its stop; it can only be elected again';
+
 /**
  * Takes `standby.signal` away from a server whose handover is called off. Throws where somebody has started it since the stop: others have
  * taken that standby for one that stays so, and it may have followed another master. Asked again for one that is started in this very moment.
  */
-export function allowMasterAgain(dataDirectory: string, signal: { remove(): void; restore(): void }): void {
+export function allowMasterAgain(dataDirectory: string): void {
+  const signal = join(dataDirectory, 'standby.signal');
   const wasStarted = () =>
     serverProcesses(dataDirectory).length > 0 ||
     ['archive-recovery', 'shut-down-in-recovery'].includes(readControlFile(dataDirectory).state);
   if (!wasStarted()) {
-    signal.remove();
+    rmSync(signal, { force: true });
     if (!wasStarted()) return;
-    signal.restore();
+    replaceFile(signal, '');
   }
-  throw new Error('somebody else has started the server since its stop; it can only be elected again');
+  throw new Error(startedByOthers);
 }
 
 export interface StopRequest {

@@ -6,7 +6,7 @@ import type { LostWal } from '../core/events.js';
 import type { Lsn } from '../core/lsn.js';
 import type { Emit, OwnServer } from '../ports.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
-import { type CleanStop, checkpointNow } from './clean-stop.js';
+import { type CleanStop, checkpointNow, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
 import type { KnownNode } from './known-nodes.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
@@ -135,6 +135,8 @@ export class LocalServer implements OwnServer {
       if (made !== '') this.#madeAnew = made;
       if (as === 'master' && this.#retirements !== retirements)
         throw new Error('the server was fenced before it could be started as the master it was');
+      // One that was started and promoted since shows no recovery in pg_control.
+      if (as === 'master' && stopped?.holds() === false) throw new Error(startedByOthers);
       await this.#control.start(startBoundMs, as);
       const detail = this.#madeAnew;
       this.#madeAnew = '';

@@ -2,7 +2,7 @@
  * One PostgreSQL server as processes and files: what became of it, its certain end, start, stop, the mark that lets it
  * come back only as a standby that follows nobody, rewind and copy. No decision is taken here.
  */
-import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { LostWal } from '../core/events.js';
 import { fencedConninfo } from '../core/watch/following.js';
@@ -18,7 +18,12 @@ import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { endAllProcesses, endWalReceiver, serverProcesses } from './processes.js';
 import { type CommandResult, describeFailure, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
-import { keepToThisData, serverEnvironment, withoutRecoveryTarget } from './start-configuration.js';
+import {
+  keepToThisData,
+  serverEnvironment,
+  voidRecoveryTarget,
+  withoutRecoveryTarget,
+} from './start-configuration.js';
 import { removeStaleLocks, ServerWords, setLaterTimelinesAside } from './start-traces.js';
 
 /** A file is made in less, where the disk takes one. */
@@ -154,12 +159,8 @@ class LocalServerControl implements ServerControl {
     // Whoever was here before, and wherever it broke off: this program starts standbys only, but for a handover that failed.
     if (as === 'standby') {
       this.forbidWritableStart();
-      const changes = withoutRecoveryTarget(this.#data);
-      if (Object.keys(changes).length > 0) changeConfiguration(this.#autoConf, changes);
-    } else {
-      const remove = () => rmSync(this.#standbySignal, { force: true });
-      allowMasterAgain(this.#data, { remove, restore: () => this.forbidWritableStart() });
-    }
+      voidRecoveryTarget(this.#data);
+    } else allowMasterAgain(this.#data);
     forgetHandover(this.#data);
     if (serverProcesses(this.#data).length === 0) removeStaleLocks(this.#data);
     const failure = await this.#startOnce(boundMs);
@@ -195,7 +196,8 @@ class LocalServerControl implements ServerControl {
   async stopCleanly(deadlineMs: number): Promise<CleanStop> {
     const command = this.#options.stopCommand();
     const byCommand = command === '' ? null : () => this.stop('fast', deadlineMs);
-    // Whoever starts the server before the handover is at its end (a supervisor, a boot) gets a standby.
+    // Whoever starts the server before the handover is at its end (a supervisor, a boot) gets a standby, and one that stays so.
+    voidRecoveryTarget(this.#data);
     this.forbidWritableStart();
     return stopCleanly({ dataDirectory: this.#data, byCommand, deadlineMs });
   }

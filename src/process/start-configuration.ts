@@ -1,6 +1,6 @@
 /** What the worker must see to before it starts a server: that it follows for good, and has the environment that its own unit would give it. */
 import { dirname, join } from 'node:path';
-import { replaceFile } from './configuration-change.js';
+import { changeConfiguration, replaceFile } from './configuration-change.js';
 import { lastValue } from './configuration-file.js';
 import { correctedOptions, otherDataNamedBy, readDataDirectory } from './data-directory.js';
 import { textOf } from './text-of.js';
@@ -21,6 +21,12 @@ export function withoutRecoveryTarget(dataDirectory: string): Readonly<Record<st
     ...Object.fromEntries(set.map((name) => [name, ''])),
     ...(timeline === 'latest' ? {} : { recovery_target_timeline: 'latest' }),
   };
+}
+
+export function voidRecoveryTarget(dataDirectory: string): void {
+  const changes = withoutRecoveryTarget(dataDirectory);
+  if (Object.keys(changes).length > 0)
+    changeConfiguration(join(dataDirectory, 'postgresql.auto.conf'), changes);
 }
 
 /** Data that were moved or copied here must not start the server that they came from. Throws where only its people can correct that. */

@@ -1,8 +1,10 @@
 /** A handover is called off: the server is started as the master it was, unless somebody has started it in between (I28). */
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { LocalServer } from '../../src/process/own-server.js';
 import { createServerControl } from '../../src/process/server-control.js';
 import { until } from '../../src/testbed/until.js';
 import { installation, RegistryServers } from '../support/registry-servers.js';
@@ -26,6 +28,10 @@ async function stopForHandover(): Promise<void> {
   await (await control.stopCleanly(boundMs)).untilGone(true);
 }
 
+/** The last processes of the server before may be in the way for a moment. */
+const startAgain = () =>
+  until('it starts again', () => servers.master.start().then(() => true), boundMs, 200);
+
 async function assertStaysStandby(): Promise<void> {
   await assert.rejects(control.start(boundMs, 'master'), /somebody else has started the server/);
   assert.ok(existsSync(join(servers.master.dataDirectory, 'standby.signal')));
@@ -37,15 +43,34 @@ test('a server that nobody has touched is the master again', async () => {
   assert.equal(await isStandby(), false);
 });
 
+test('one that was started and promoted since is not, though it shows no recovery any more', async () => {
+  const { master } = servers;
+  const events = new EventEmitter();
+  const own = { nodeName: 'n1', ownConninfo: master.conninfo() };
+  const server = new LocalServer(control, own, (event) => events.emit(event.kind, event));
+  server.stop(boundMs);
+  await once(events, 'server-stopped');
+  await startAgain();
+  await master.query('select pg_promote()');
+  await master.stop();
+  server.start('master');
+  const [started] = await once(events, 'server-started');
+  assert.match(started.detail, /somebody else has started the server/);
+  await master.start();
+});
+
 test('one that a supervisor has started stays a standby, whether it runs, was killed or was stopped', async () => {
   const { master } = servers;
+  // As a restore leaves it behind: the server would promote itself.
+  await master.changeSettings({ recovery_target_lsn: '0/1', recovery_target_action: 'promote' });
   await stopForHandover();
   await master.start();
+  assert.deepEqual(await master.query('show recovery_target_lsn'), [{ recovery_target_lsn: '' }]);
   assert.equal(await isStandby(), true);
   await assertStaysStandby();
   assert.ok(await control.endAllProcesses(boundMs));
   await assertStaysStandby();
-  await until('it starts again', () => master.start().then(() => true), boundMs, 200);
+  await startAgain();
   await master.stop();
   await assertStaysStandby();
 });

@@ -48,7 +48,7 @@ export const pauses: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim in a pause waits under hold',
-      replacements: one('core/election/election.js', 'isPausedMaster(k) && ', 'false && '),
+      replacements: one('core/election/election.js', 'isPausedMaster(k) && isHeld', 'false'),
       shows: /^L1: /,
     },
   },
