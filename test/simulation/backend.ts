@@ -97,7 +97,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       return yield* write(
         session,
         context,
-        (row) => withEpoch(server, row, command, context.host.name),
+        (row) => withEpoch(server, row, command, context.host.goesBy ?? context.host.name),
         command.basis,
       );
     case 'write-witness':

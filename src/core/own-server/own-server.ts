@@ -12,11 +12,12 @@ import {
 } from '../handover/handover-stop.js';
 import { endSession, livingMaster, ownLink, votersOf } from '../links.js';
 import { isLeftAlone } from '../pause.js';
+import { isAskedToPromote } from '../ranking.js';
 import type { Keeper, Role } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, pollDeadlineMs } from '../types.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../votes/lease.js';
-import { leadsAnotherByItsName } from '../votes/same-voter.js';
+import { leadsAnotherByItsName, votesAnotherByItsName } from '../votes/same-voter.js';
 import { watchVoters } from '../watch/looking.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
 import { enterRejoin, growingPauseMs, lookAnew } from './rejoin.js';
@@ -172,12 +173,17 @@ function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
 /** Stopped by somebody: a master keeps its votes for T, since a restart is no failure; nobody is started unasked. */
 function decideStopped(k: Keeper, turn: Turn, role: Down): void {
   const until = role.since + failoverTimeMs(k.settings);
-  if (role.wasMaster && k.now >= until) return retire(k, turn);
-  if (role.wasMaster) due(k, turn, until);
+  if ((role.wasMaster || mayHaveLed(k)) && due(k, turn, until)) return retire(k, turn);
   if (due(k, turn, role.retryAt)) {
     role.retryAt = k.now + Math.min(500, k.settings.keepaliveTimeMs / 4);
     turn.effects.push({ kind: 'inspect-server' });
   }
+}
+
+/** The master of the row, last seen writable or asked to be: unless it is marked, this worker never resigns, and it is never silent (I21). */
+function mayHaveLed(k: Keeper): boolean {
+  const { obs } = ownLink(k);
+  return k.registry?.master === k.settings.name && obs !== null && (!obs.inRecovery || isAskedToPromote(obs));
 }
 
 export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent): void {
@@ -195,7 +201,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       }
       note(k, turn, 'server-retired');
       // Whoever gets these votes in the next millisecond must find that with them.
-      k.resigns = !leadsAnotherByItsName(k);
+      k.resigns = !votesAnotherByItsName(k);
       releaseVotes(k, turn);
       // Dead for certain, whether or not the news has come through the socket yet.
       endSession(k, turn, ownLink(k));

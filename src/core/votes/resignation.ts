@@ -10,13 +10,13 @@ import type { Keeper } from '../state.js';
 import type { Turn } from '../turn.js';
 import { failoverTimeMs } from '../types.js';
 import { sendRelease } from './lease.js';
-import { leadsAnotherByItsName } from './same-voter.js';
+import { votesAnotherByItsName } from './same-voter.js';
 
 /** Before anything may be sent in a role: a vote that is given back takes the word along. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
-  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !leadsAnotherByItsName(k);
+  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k);
 }
 
 /** On the voters whose votes are not held here, and in every new session. */

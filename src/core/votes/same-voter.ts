@@ -24,10 +24,14 @@ export function isReplaced({ voters, nodes, master }: Registry, name: string): b
   return name !== master && voter !== undefined && !nodes.some((node) => isSameVoter(node, voter));
 }
 
-/** This host was given up, and the master has its name at an address of which the own server knew nothing. */
-export function leadsAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
-  if (registry?.master !== settings.name || lastOwnRow === null) return false;
-  const master = registry.voters.find(({ name }) => name === settings.name);
-  if (master === undefined) return false;
-  return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, master));
+/** This host was given up: its name votes at an address of which the own server knew nothing. */
+export function votesAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
+  const voter = registry?.voters.find(({ name }) => name === settings.name);
+  if (voter === undefined || lastOwnRow === null) return false;
+  return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, voter));
+}
+
+/** And that one is the master. */
+export function leadsAnotherByItsName(k: Keeper): boolean {
+  return k.registry?.master === k.settings.name && votesAnotherByItsName(k);
 }

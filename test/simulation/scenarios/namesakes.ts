@@ -14,52 +14,59 @@ import type { Stage } from './stage.js';
 
 const others = ['n1', 'n2'];
 
-/** Host n4 is node n3 at first. Its server dies for good, host n3 takes that name and becomes the master. */
-function leadsBesideOldWorker(stage: Stage): void {
-  const [old, node] = [stage.host('n4'), stage.host('n3')];
-  const [fresh, spare] = stage.row('n1').nodes.slice(2);
-  if (fresh === undefined || spare === undefined) throw new Error('four nodes');
-  const register = (conninfo: string) => {
-    changeNodes(stage, (nodes) => nodes.map((one) => (one.name === 'n3' ? { ...one, conninfo } : one)));
-    stage.until('it votes', () => stage.row('n1').voters.some((voter) => voter.conninfo === conninfo));
-    stage.run(20_000);
-  };
-  removeNodes(stage, 'n4');
-  stage.until('three voters', () => stage.row('n1').voters.length === 3);
+function registerN3(stage: Stage, conninfo: string, master: string): void {
+  changeNodes(stage, (nodes) => nodes.map((one) => (one.name === 'n3' ? { ...one, conninfo } : one)), master);
+  stage.until('it votes', () => stage.row(master).voters.some((voter) => voter.conninfo === conninfo));
+  stage.run(20_000);
+}
+
+/** That host becomes node n3, and host n3 is off. Gives the step by which host n3, once it has booted, takes the name back. */
+export function goesByN3(stage: Stage, host: string): (master: string) => void {
+  const old = stage.host(host);
+  const { nodes, voters } = stage.row('n1');
+  const conninfoOf = (name: string) => nodes.find((node) => node.name === name)?.conninfo ?? '';
+  removeNodes(stage, host);
+  stage.until('it votes no more', () => stage.row('n1').voters.length < voters.length);
   old.killWorker();
-  node.powerOff();
+  stage.powerOff('n3');
   stage.run(20_000);
   old.server.nodeName = 'n3';
   old.server.alterSystem({ primaryConninfo: streamConninfo('n3', 'n1') });
   old.server.reload();
   old.goesBy = 'n3';
   stage.run(10_000);
-  register(spare.conninfo);
+  registerN3(stage, conninfoOf(host), 'n1');
   old.startWorker();
   stage.run(20_000);
+  return (master) => registerN3(stage, conninfoOf('n3'), master);
+}
+
+/** Host n4 is node n3 at first. Its server dies for good, host n3 takes that name and becomes the master. */
+function leadsBesideOldWorker(stage: Stage): void {
+  const takesName = goesByN3(stage, 'n4');
   // The story begins here.
   crashesForGood(stage, 'n4');
   stage.run(20_000);
   stage.boot('n3');
-  register(fresh.conninfo);
+  takesName('n1');
   insistOnSwitchover(stage, 'n3');
   stage.untilMaster('n3');
   stage.run(60_000);
   stage.writeThrough('n3');
 }
 
-function stopOldWorker(stage: Stage): void {
-  const old = stage.host('n4');
+export function stopOldWorker(stage: Stage, host: string, primaryConninfo: string): void {
+  const old = stage.host(host);
   old.killWorker();
   old.goesBy = null;
-  old.server.nodeName = 'n4';
-  old.server.alterSystem({ primaryConninfo: streamConninfo('n4', 'n1') });
+  old.server.nodeName = host;
+  old.server.alterSystem({ primaryConninfo });
   old.server.startFails = false;
 }
 
 const resignsAnyway = {
   rule: 'a worker does not resign for another server of its name',
-  replacements: one('core/votes/resignation.js', ' && !leadsAnotherByItsName(k)', ''),
+  replacements: one('core/votes/resignation.js', ' && !votesAnotherByItsName(k)', ''),
 };
 
 export const namesakes: readonly Scenario[] = [
@@ -77,7 +84,7 @@ export const namesakes: readonly Scenario[] = [
         stage.endSessionOn('n3', name);
       }
       writesOn(stage, ['n3', ...others], 30_000);
-      stopOldWorker(stage);
+      stopOldWorker(stage, 'n4', streamConninfo('n4', 'n1'));
     },
     without: { ...resignsAnyway, shows: /^S1: / },
   },
@@ -91,7 +98,7 @@ export const namesakes: readonly Scenario[] = [
       endHolder(stage, 'n2');
       writesOn(stage, ['n3'], 20_000);
       stage.expectNotDecided('lease-lapsed');
-      stopOldWorker(stage);
+      stopOldWorker(stage, 'n4', streamConninfo('n4', 'n1'));
     },
     without: { ...resignsAnyway, shows: /lease-lapsed/ },
   },
@@ -103,7 +110,7 @@ export const namesakes: readonly Scenario[] = [
       leadsBesideOldWorker(stage);
       stage.powerOff('n3');
       mustServe(stage, 120_000);
-      stopOldWorker(stage);
+      stopOldWorker(stage, 'n4', streamConninfo('n4', 'n1'));
     },
     without: {
       rule: 'beside a dead server a worker is silent while another one leads under its name',

@@ -10,6 +10,7 @@ import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
 import { edits } from './edits.js';
 import { emptied } from './emptied.js';
+import { formerNamesakes } from './former-namesakes.js';
 import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
@@ -24,6 +25,7 @@ import { locks } from './locks.js';
 import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
 import { namesakes } from './namesakes.js';
+import { neverSilent } from './never-silent.js';
 import { newcomers } from './newcomers.js';
 import { newerRows } from './newer-rows.js';
 import { oldMarks } from './old-marks.js';
@@ -112,6 +114,8 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   resignations,
   namesakes,
   unresigned,
+  'former-namesakes': formerNamesakes,
+  'never-silent': neverSilent,
   'left-sessions': leftSessions,
   'old-marks': oldMarks,
   emptied,
