@@ -30,6 +30,7 @@ export function freezeOne(
   if (!e.sent.has(voter.name)) {
     if (mustStopFirst(link.obs, e.epoch)) return stopFirst(k, turn, e, link, link.obs, voter);
     if (mayShowTooLittle(link, link.obs, e.epoch)) return awaitReplay(k, turn, e, link);
+    if (hasMoreUnreplayed(link.obs, own)) return awaitReplay(k, turn, e, link);
     if (pointing && hasComeToRest(k, turn, link)) pointAtSelf(k, turn, e, link, link.obs, own, voter, self);
     return;
   }
@@ -41,6 +42,14 @@ export function freezeOne(
   if (helpReplay(k, turn, e, link)) return;
   const address = addressOf(self.conninfo);
   observe(k, turn, link, 3, address === null ? undefined : { kind: 'streaming', ...address });
+}
+
+/**
+ * Pointed here it might show no more than this node has (P45). No ballot need tell of that: its own master may have been elected again without
+ * its vote. So the difference is streamed from it first.
+ */
+function hasMoreUnreplayed(obs: Observation, own: Observation): boolean {
+  return obs.received > own.received && !isSettled(obs);
 }
 
 function awaitReplay(k: Keeper, turn: Turn, e: Election, link: Link): void {

@@ -2,7 +2,7 @@
 import { ballotOf } from '../../../src/core/votes/ballot.js';
 import { targetOf } from '../configuration.js';
 import { WalReceiver } from '../replication.js';
-import { crashesForGood } from './circumstances.js';
+import { crashesForGood, isFull } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay } from './streams.js';
@@ -50,6 +50,8 @@ export const pointsBeforeReplay = one(
   'false',
 );
 
+const pointsWhoHasMore = one('core/election/freeze-node.js', 'hasMoreUnreplayed(link.obs, own)', 'false');
+
 export const slowReplay: readonly Scenario[] = [
   {
     name: 'I13 the only synchronous standby lags in its replay, has followed a promotion that is lost, and the next candidate has less',
@@ -80,7 +82,59 @@ export const slowReplay: readonly Scenario[] = [
     },
     without: {
       rule: 'who was counted in an election that no row tells of replays all it has before it is pointed again',
-      replacements: pointsBeforeReplay,
+      replacements: [...pointsBeforeReplay, ...pointsWhoHasMore],
+      shows: /S2/,
+    },
+  },
+  {
+    name: 'I13 the only synchronous standby lags in its replay, and meets the promotion of its own master without any ballot',
+    why: 'the master of before is elected again without its vote, at the address that it streams from',
+    setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n2', 'n3'] },
+    play(stage) {
+      const [slow, next] = [stage.server('n3'), stage.server('n4')];
+      const { recovery } = slow;
+      recovery.scheduleReplay = () => undefined;
+      next.recovery.paused = true;
+      stage.at('n4', 'votes-held', () => {
+        next.replayDelayMs = 3000;
+        stage.cluster.world.after(1000, () => Object.assign(next, { replayDelayMs: 0 }));
+      });
+      stage.writeThrough('n1');
+      stage.run(100);
+      stage.isolate('n4');
+      stage.resetStream('n4');
+      // As a new password or the name of a slot: the receiver goes on, and is started anew at the next file (P8, P45).
+      slow.alterSystem({ primaryConninfo: `${slow.configuration.primaryConninfo} connect_timeout=10` });
+      slow.reload();
+      stage.run(200);
+      lagsByFiles(stage, 'n3', 100_000);
+      const commit = stage.writeThrough('n1');
+      stage.run(100);
+      isFull(stage, 'n3', 30_000);
+      stage.cut('n1', ['n2', 'w1']);
+      const master = stage.server('n1');
+      master.crash('kill -9');
+      stage.endSessionOn('n3', 'n1');
+      stage.until('n1 is a standby', () => master.life === 'up' && master.inRecovery);
+      // That next file.
+      recovery.endReceiver('re-pointed');
+      recovery.receiver = new WalReceiver(slow, recovery.configuration.primaryConninfo);
+      recovery.receiver.connect();
+      stage.at('n1', 'promoting', () => stage.cut('n1', 'w1'));
+      stage.heal('n1', ['n2', 'w1']);
+      stage.untilDecision('n1', 'promoted');
+      stage.run(300);
+      stage.powerOff('n1', 'n2');
+      stage.expectOn(commit, ['n1', 'n2', 'n3']);
+      stage.expect('n3 has no ballot', ballotOf(slow.configuration.primaryConninfo) <= stage.row('n3').epoch);
+      stage.run(30_000);
+      stage.heal('n4');
+      stage.untilMaster('n4', 120_000);
+      stage.writeThrough('n4');
+    },
+    without: {
+      rule: 'who has more than the candidate, and has not replayed it, is not pointed at that one',
+      replacements: pointsWhoHasMore,
       shows: /S2/,
     },
   },
