@@ -4,6 +4,7 @@
  */
 
 import { decideElection, ingestElection } from './election/election.js';
+import { isUndecided } from './election/election-round.js';
 import { forgetForced, ingestWord } from './election/operator-word.js';
 import type { KeeperEvent } from './events.js';
 import { notePools, watchPools } from './handover/pools.js';
@@ -26,7 +27,7 @@ import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRejoin } from './own-server/rejoin.js';
 import { trackPause } from './pause.js';
 import { isInMaintenance, isMasterLeaving } from './plan.js';
-import { isPromisedInVain } from './ranking.js';
+import { isAskedToPromote, isPromisedInVain } from './ranking.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
 import { decideStandby, standbyState } from './roles/standby.js';
@@ -160,11 +161,24 @@ function isLeftover(k: Keeper): boolean {
   return k.registry.epoch > obs.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k);
 }
 
+/** A worker has asked for that, so it is no removed node that lives on by itself: the row that says so may be on no majority. */
+function isBeingPromoted(k: Keeper): boolean {
+  const { role } = k;
+  if (role.kind === 'down' && role.server !== 'unknown') return false;
+  if (role.kind === 'electing' && role.cause === 'failover' && !isUndecided(role)) {
+    const isBefore = role.phase === 'fencing-command' || role.phase === 'promote';
+    if (!isBefore || role.sent.has('promote')) return true;
+  }
+  const { obs } = ownLink(k);
+  return obs !== null && isAskedToPromote(obs);
+}
+
 function forgetIfRemoved(k: Keeper, turn: Turn): void {
   if (k.registry === null || isRegistered(k) || k.role.kind === 'idle' || k.role.kind === 'starting') return;
   if (k.role.kind === 'down' && k.role.server === 'retiring') return;
   note(k, turn, 'removed');
   if (isLeftover(k) && k.role.kind !== 'down') return retire(k, turn);
+  if (isBeingPromoted(k)) return retire(k, turn);
   releaseVotes(k, turn);
   k.role = { kind: 'idle', removed: true };
 }

@@ -13,7 +13,7 @@ import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
 import { hasResigned, heldVoters, missedUntil } from '../votes/lease.js';
-import { isPointedAt } from '../watch/following.js';
+import { followsNobody, isPointedAt } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
 
@@ -106,6 +106,12 @@ function foughtAt(k: Keeper, rival: Voter): number {
   return Math.max(...mayBeIts.map(({ ballotAt }) => ballotAt));
 }
 
+/** It was pointed at a candidate that no row names any more: that one's stream may have brought its removal, and it was promoted all the same. */
+function followsUnknown(k: Keeper, { obs }: Link): boolean {
+  if (obs === null || obs.primaryConninfo.trim() === '' || followsNobody(obs)) return false;
+  return ![...votersOf(k), ...everybody(obs.registry).values()].some((node) => isPointedAt(obs, node));
+}
+
 function rivalsEndAt(k: Keeper, e: Election): number {
   const never = Number.NEGATIVE_INFINITY;
   if (foughtOver(k).length === 0) return never;
@@ -113,6 +119,7 @@ function rivalsEndAt(k: Keeper, e: Election): number {
   const grantedAt = Math.max(...votes.map((vote) => vote?.grantedAt ?? never));
   // Its lease_ttl may be longer than the one here, as while people change it; T is longer than any.
   const granted = grantedAt + failoverTimeMs(k.settings);
+  if (foughtOver(k).some((link) => followsUnknown(k, link))) return granted;
   const ends = rivals(k, e).map((rival) => {
     const { name } = rival;
     const seenAt = Math.max(linkOf(k, name)?.lastAlive ?? never, workerSeenAt(k, name), missedUntil(k));

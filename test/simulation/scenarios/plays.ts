@@ -40,6 +40,7 @@ import { passedOver } from './passed-over.js';
 import { pauses } from './pauses.js';
 import { remembered } from './remembered.js';
 import { removed } from './removed.js';
+import { removedMeanwhile } from './removed-meanwhile.js';
 import { resignations } from './resignations.js';
 import { restarts } from './restarts.js';
 import { rights } from './rights.js';
@@ -88,6 +89,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   voters: voterChanges,
   newcomers,
   removed,
+  'removed-meanwhile': removedMeanwhile,
   pauses,
   settings,
   mistakes,

@@ -1,0 +1,137 @@
+/** Sync off: a node that was asked to promote learns of its removal by a row that no majority has (I4, I22). */
+import { changeNodes, removeNode, waitsToPromote, writesOn } from './circumstances.js';
+import { one, type Scenario, type Without } from './scenario.js';
+import type { Stage } from './stage.js';
+import { pausesReplay, takesNoStandby } from './streams.js';
+
+const others = ['n3', 'n4', 'n5'];
+
+/** n2 gets another address. n1 is cut off as it takes n2 out of the voters for that, and people remove n2 there. */
+function removedUnseen(stage: Stage): void {
+  stage.run(20_000);
+  stage.at('n1', 'voter-removed', () => stage.isolate('n1'));
+  changeNodes(stage, (nodes) =>
+    nodes.map((node) =>
+      node.name === 'n2' ? { ...node, conninfo: `${node.conninfo} hostaddr=10.0.0.2` } : node,
+    ),
+  );
+  stage.until('n2 is no voter on n1', () => stage.row('n1').voters.length === 4);
+  stage.run(1000);
+  removeNode(stage, 'n2');
+}
+
+/** n2 is alone from now on, and the others elect. */
+function othersGoOn(stage: Stage): void {
+  stage.isolate('n2');
+  stage.heal('n1', others);
+  writesOn(stage, ['n1', 'n2', ...others], 60_000);
+}
+
+/** fencing_command takes 900 ms, in which the way to n1 is open again. */
+function meetsWhileFencing(stage: Stage, then: () => void): void {
+  const { random } = stage.cluster.world;
+  stage.at('n2', 'nodes-frozen', () => {
+    const { tail } = random;
+    random.tail = (...range) => (range[1] === 3000 ? 900 : tail.apply(random, range));
+    then();
+    stage.heal('n1', 'n2');
+  });
+}
+
+/** The old stream of n2 brings the last rows of n1, which nobody replays before the request. Returns what lets its worker in on n1. */
+function removalIsOnItsWay(stage: Stage): () => void {
+  // Its worker gets no session there yet.
+  const n1 = stage.server('n1');
+  const accept = n1.accept.bind(n1);
+  n1.accept = (connection, kind, ...rest) => {
+    if (kind !== 'worker' || connection.ends[0].name !== 'n2') accept(connection, kind, ...rest);
+  };
+  meetsWhileFencing(stage, () => {
+    for (const name of ['n2', ...others]) stage.at('n2', 'promoting', pausesReplay(stage.server(name)));
+  });
+  return () => Reflect.deleteProperty(n1, 'accept');
+}
+
+const withFencing = { nodes: 5, names: '', neverMaster: others, settings: { fencingCommand: true } };
+
+const mustEnd: Without = {
+  rule: 'a server that was asked to promote is ended when its node is removed',
+  replacements: one('core/step.js', 'if (isBeingPromoted(k))', 'if (false)'),
+  shows: /^S1: /,
+};
+
+export const removedMeanwhile: readonly Scenario[] = [
+  {
+    name: 'I22 a node that is being promoted reads on the former master that it was removed',
+    why: 'its server leaves recovery all the same, and needs the votes and the guard',
+    setting: withFencing,
+    play(stage) {
+      removedUnseen(stage);
+      const takesStandbys = takesNoStandby(stage.server('n1'));
+      stage.resetStream('n2');
+      // The first look at n1 has to be sent twice.
+      meetsWhileFencing(stage, () => stage.at('n2', 'node-back', () => stage.cut('n1', 'n2')));
+      stage.untilDecision('n2', 'promoting');
+      stage.heal('n1', 'n2');
+      stage.untilDecided('n2', 'removed', 1000);
+      stage.isolate('n2');
+      takesStandbys();
+      othersGoOn(stage);
+    },
+    without: mustEnd,
+  },
+  {
+    name: 'I22 a node that is being promoted gets the row of its removal by its old stream',
+    why: 'it would pass for a removed node that lives on by itself',
+    setting: withFencing,
+    play(stage) {
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      stage.untilDecided('n2', 'removed');
+      letsIn();
+      othersGoOn(stage);
+    },
+    without: mustEnd,
+  },
+  {
+    name: 'I22 the same is read by the next worker of a node that is being promoted, whose checkpointer is busy',
+    why: 'its hold is not in force, so its guard must not stand down when it leaves recovery',
+    setting: { nodes: 5, names: '', neverMaster: others },
+    play(stage) {
+      const n2 = stage.host('n2');
+      removedUnseen(stage);
+      const goesOn = waitsToPromote(n2.server.recovery);
+      stage.untilDecision('n2', 'promoting');
+      n2.server.checkpointerBusyUntil = stage.now + 40_000;
+      stage.run(20);
+      n2.killWorker();
+      stage.run(200);
+      n2.startWorker();
+      stage.heal('n1', 'n2');
+      stage.untilDecision('n2', 'removed');
+      goesOn();
+      othersGoOn(stage);
+    },
+    without: mustEnd,
+  },
+  {
+    name: 'I21 a node that is being promoted has passed the row of its removal on, and its worker dies',
+    why: 'no row names it any more, and only its guard ends its lease',
+    setting: withFencing,
+    play(stage) {
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(3);
+      stage.host('n2').killWorker();
+      stage.run(5);
+      letsIn();
+      othersGoOn(stage);
+    },
+    without: {
+      rule: 'a ballot that points at an unknown server is waited for',
+      replacements: one('core/election/rivals.js', '(link) => followsUnknown(k, link)', '() => false'),
+      shows: /^S1: /,
+    },
+  },
+];
