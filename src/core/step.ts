@@ -4,15 +4,12 @@
  */
 
 import { decideElection, ingestElection } from './election/election.js';
-import { isUndecided } from './election/election-round.js';
 import { forgetForced, ingestWord } from './election/operator-word.js';
 import type { KeeperEvent } from './events.js';
 import { notePools, watchPools } from './handover/pools.js';
 import {
-  everybody,
   heartbeatMs,
   ingestLink,
-  linkOf,
   livingMaster,
   masterLink,
   matchLinks,
@@ -20,22 +17,22 @@ import {
   openLinks,
   ownLink,
   seenSince,
-  votersOf,
 } from './links.js';
 import { ingestOwnRow } from './own-row.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRejoin } from './own-server/rejoin.js';
 import { trackPause } from './pause.js';
 import { isInMaintenance, isMasterLeaving } from './plan.js';
-import { isAskedToPromote, isPromisedInVain } from './ranking.js';
+import { isPromisedInVain } from './ranking.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
+import { forgetDroppedSchema, forgetIfRemoved, isLeftover, livesAlone } from './roles/removal.js';
 import { decideStandby, standbyState } from './roles/standby.js';
 import { decideStarting, isRegistered } from './roles/starting.js';
 import type { Arrived, Keeper, Link } from './state.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './turn.js';
 import { leaseMarginMs } from './types.js';
-import { finishReleases, ingestVote, neededVotes, releaseVotes, renewVotes } from './votes/lease.js';
+import { finishReleases, ingestVote, renewVotes } from './votes/lease.js';
 import { tellResignation, trackResignation } from './votes/resignation.js';
 import { warnOfTwoNodes } from './votes/two-nodes.js';
 import { watchVoters } from './watch/looking.js';
@@ -124,63 +121,9 @@ function hintLink(k: Keeper, voter: string): void {
   if (k.role.kind === 'master') k.role.wishAt = Number.NEGATIVE_INFINITY;
 }
 
-/** Who has not replayed that the registry is gone can be elected: until a majority has, a master goes on under its lease, and is fenced without. */
-function mayOthersElect(k: Keeper): boolean {
-  const without = votersOf(k).filter(({ kind, name }) => {
-    const obs = kind === 'node' ? linkOf(k, name)?.obs : undefined;
-    return obs !== undefined && obs !== null && obs.registry === null;
-  });
-  return without.length < neededVotes(k);
-}
-
-function forgetDroppedSchema(k: Keeper, turn: Turn, arrived: Arrived): void {
-  if (arrived.voter !== k.settings.name || arrived.answer.kind !== 'observed') return;
-  const { inRecovery, registry } = arrived.answer.observation;
-  if (registry !== null || k.registry === null || (!inRecovery && mayOthersElect(k))) return;
-  k.registry = null;
-  note(k, turn, 'removed');
-  releaseVotes(k, turn);
-  k.role = { kind: 'idle', removed: true };
-}
-
 /** With a look, or by refusing: a server that is down has to be started. */
 function hasAnswered({ obs, failure }: Link): boolean {
   return obs !== null || failure !== null;
-}
-
-/** Writable, and its own row does not name it: it lives on by itself, and what the others do is no business of its worker. */
-function livesAlone(k: Keeper): boolean {
-  const { obs } = ownLink(k);
-  return obs?.inRecovery === false && !everybody(obs.registry).has(k.settings.name);
-}
-
-/** Writable in an epoch that is over, and no node any more, of which it knows nothing: it must not be left like that. */
-function isLeftover(k: Keeper): boolean {
-  const { obs } = ownLink(k);
-  if (obs === null || obs.inRecovery || obs.registry === null || k.registry === null) return false;
-  return k.registry.epoch > obs.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k);
-}
-
-/** A worker has asked for that, so it is no removed node that lives on by itself: the row that says so may be on no majority. */
-function isBeingPromoted(k: Keeper): boolean {
-  const { role } = k;
-  if (role.kind === 'down' && role.server !== 'unknown') return false;
-  if (role.kind === 'electing' && role.cause === 'failover' && !isUndecided(role)) {
-    const isBefore = role.phase === 'fencing-command' || role.phase === 'promote';
-    if (!isBefore || role.sent.has('promote')) return true;
-  }
-  const { obs } = ownLink(k);
-  return obs !== null && isAskedToPromote(obs);
-}
-
-function forgetIfRemoved(k: Keeper, turn: Turn): void {
-  if (k.registry === null || isRegistered(k) || k.role.kind === 'idle' || k.role.kind === 'starting') return;
-  if (k.role.kind === 'down' && k.role.server === 'retiring') return;
-  note(k, turn, 'removed');
-  if (isLeftover(k) && k.role.kind !== 'down') return retire(k, turn);
-  if (isBeingPromoted(k)) return retire(k, turn);
-  releaseVotes(k, turn);
-  k.role = { kind: 'idle', removed: true };
 }
 
 /**

@@ -56,7 +56,7 @@ const withFencing = { nodes: 5, names: '', neverMaster: others, settings: { fenc
 
 const mustEnd: Without = {
   rule: 'a server that was asked to promote is ended when its node is removed',
-  replacements: one('core/step.js', 'if (isBeingPromoted(k))', 'if (false)'),
+  replacements: one('core/roles/removal.js', 'if (isBeingPromoted(k))', 'if (false)'),
   shows: /^S1: /,
 };
 

@@ -1,0 +1,63 @@
+/** A node that is in the registry no more, or whose registry is gone: its worker lets go, unless its server may write beside a master. */
+import { isUndecided } from '../election/election-round.js';
+import { everybody, linkOf, ownLink, votersOf } from '../links.js';
+import { retire } from '../own-server/own-server.js';
+import { isAskedToPromote } from '../ranking.js';
+import type { Arrived, Keeper } from '../state.js';
+import { note, type Turn } from '../turn.js';
+import { neededVotes, releaseVotes } from '../votes/lease.js';
+import { isRegistered } from './starting.js';
+
+/** Who has not replayed that the registry is gone can be elected: until a majority has, a master goes on under its lease, and is fenced without. */
+function mayOthersElect(k: Keeper): boolean {
+  const without = votersOf(k).filter(({ kind, name }) => {
+    const obs = kind === 'node' ? linkOf(k, name)?.obs : undefined;
+    return obs !== undefined && obs !== null && obs.registry === null;
+  });
+  return without.length < neededVotes(k);
+}
+
+export function forgetDroppedSchema(k: Keeper, turn: Turn, arrived: Arrived): void {
+  if (arrived.voter !== k.settings.name || arrived.answer.kind !== 'observed') return;
+  const { inRecovery, registry } = arrived.answer.observation;
+  if (registry !== null || k.registry === null || (!inRecovery && mayOthersElect(k))) return;
+  k.registry = null;
+  note(k, turn, 'removed');
+  releaseVotes(k, turn);
+  k.role = { kind: 'idle', removed: true };
+}
+
+/** Writable, and its own row does not name it: it lives on by itself, and what the others do is no business of its worker. */
+export function livesAlone(k: Keeper): boolean {
+  const { obs } = ownLink(k);
+  return obs?.inRecovery === false && !everybody(obs.registry).has(k.settings.name);
+}
+
+/** Writable in an epoch that is over, and no node any more, of which it knows nothing: it must not be left like that. */
+export function isLeftover(k: Keeper): boolean {
+  const { obs } = ownLink(k);
+  if (obs === null || obs.inRecovery || obs.registry === null || k.registry === null) return false;
+  return k.registry.epoch > obs.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k);
+}
+
+/** A worker has asked for that, so it is no removed node that lives on by itself: the row that says so may be on no majority. */
+function isBeingPromoted(k: Keeper): boolean {
+  const { role } = k;
+  if (role.kind === 'down' && role.server !== 'unknown') return false;
+  if (role.kind === 'electing' && role.cause === 'failover' && !isUndecided(role)) {
+    const isBefore = role.phase === 'fencing-command' || role.phase === 'promote';
+    if (!isBefore || role.sent.has('promote')) return true;
+  }
+  const { obs } = ownLink(k);
+  return obs !== null && isAskedToPromote(obs);
+}
+
+export function forgetIfRemoved(k: Keeper, turn: Turn): void {
+  if (k.registry === null || isRegistered(k) || k.role.kind === 'idle' || k.role.kind === 'starting') return;
+  if (k.role.kind === 'down' && (k.role.server === 'retiring' || k.role.server === 'retire-again')) return;
+  note(k, turn, 'removed');
+  if (isLeftover(k) && k.role.kind !== 'down') return retire(k, turn);
+  if (isBeingPromoted(k)) return retire(k, turn);
+  releaseVotes(k, turn);
+  k.role = { kind: 'idle', removed: true };
+}
