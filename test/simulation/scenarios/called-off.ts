@@ -7,6 +7,13 @@ import type { Scenario, Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
 const three = ['n2', 'n3', 'n4'];
+/** T is so long that the restarted server of n1 is old enough to vote before its handover is called off. */
+const setting = {
+  nodes: 5,
+  names: 'ANY 1 (n2, n3)',
+  neverMaster: ['n4', 'n5'],
+  settings: { keepaliveCount: 12 },
+};
 
 /** Its stream breaks, and its wal_retrieve_retry_interval is long: it asks for no other one before it is pointed anew. */
 export function losesStream(stage: Stage, name: string): void {
@@ -72,24 +79,14 @@ export const calledOff: readonly Scenario[] = [
   {
     name: 'I8 a candidate catches up with a master that hands over, which is started as the master again',
     why: 'it was frozen for a promotion, and lets commits of the epoch before go',
-    setting: {
-      nodes: 5,
-      names: 'ANY 1 (n2, n3)',
-      neverMaster: ['n4', 'n5'],
-      settings: { keepaliveCount: 12 },
-    },
+    setting,
     play: (stage) => catchesUpWithIt(stage, () => undefined),
     without: makesStandbyMaster(/S1|S2/),
   },
   {
     name: 'I8 the same, and people have ended the request as the master stops',
     why: 'its own row tells of no handover, and its worker calls one off all the same',
-    setting: {
-      nodes: 5,
-      names: 'ANY 1 (n2, n3)',
-      neverMaster: ['n4', 'n5'],
-      settings: { keepaliveCount: 12 },
-    },
+    setting,
     play(stage) {
       catchesUpWithIt(stage, () => {
         stage.setPaths(['n2'], ['n1', 'n5'], 'reject');

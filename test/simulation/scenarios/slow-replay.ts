@@ -52,23 +52,27 @@ export const pointsBeforeReplay = one(
 
 const pointsWhoHasMore = one('core/election/freeze-node.js', 'hasMoreUnreplayed(link.obs, own)', 'false');
 
+/** n4 is cut off with a commit yet to replay. When it stands it points the others at itself while it replays that, and compares afterwards. */
+function nextCandidateHasLess(stage: Stage): void {
+  const next = stage.server('n4');
+  next.recovery.paused = true;
+  stage.at('n4', 'votes-held', () => {
+    next.replayDelayMs = 3000;
+    stage.cluster.world.after(1000, () => Object.assign(next, { replayDelayMs: 0 }));
+  });
+  stage.writeThrough('n1');
+  stage.run(100);
+  stage.isolate('n4');
+}
+
 export const slowReplay: readonly Scenario[] = [
   {
     name: 'I13 the only synchronous standby lags in its replay, has followed a promotion that is lost, and the next candidate has less',
     why: 'streaming from that candidate it shows no more than that one has, and seems to have replayed everything',
     setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n3'] },
     play(stage) {
-      const next = stage.server('n4');
       lagsByFiles(stage, 'n3', 80_000);
-      // It points the others at itself while it replays what it has, and compares afterwards.
-      next.recovery.paused = true;
-      stage.at('n4', 'votes-held', () => {
-        next.replayDelayMs = 3000;
-        stage.cluster.world.after(1000, () => Object.assign(next, { replayDelayMs: 0 }));
-      });
-      stage.writeThrough('n1');
-      stage.run(100);
-      stage.isolate('n4');
+      nextCandidateHasLess(stage);
       const commit = stage.writeThrough('n1');
       stage.run(100);
       stage.powerOff('n1');
@@ -91,17 +95,10 @@ export const slowReplay: readonly Scenario[] = [
     why: 'the master of before is elected again without its vote, at the address that it streams from',
     setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n2', 'n3'] },
     play(stage) {
-      const [slow, next] = [stage.server('n3'), stage.server('n4')];
+      const slow = stage.server('n3');
       const { recovery } = slow;
       recovery.scheduleReplay = () => undefined;
-      next.recovery.paused = true;
-      stage.at('n4', 'votes-held', () => {
-        next.replayDelayMs = 3000;
-        stage.cluster.world.after(1000, () => Object.assign(next, { replayDelayMs: 0 }));
-      });
-      stage.writeThrough('n1');
-      stage.run(100);
-      stage.isolate('n4');
+      nextCandidateHasLess(stage);
       stage.resetStream('n4');
       // As a new password or the name of a slot: the receiver goes on, and is started anew at the next file (P8, P45).
       slow.alterSystem({ primaryConninfo: `${slow.configuration.primaryConninfo} connect_timeout=10` });
