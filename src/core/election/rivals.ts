@@ -12,12 +12,12 @@ import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
-import { hasResigned, heldVoters, missedUntil } from '../votes/lease.js';
+import { hasResigned, heldVoters, missedUntil, otherLeasesEndAt } from '../votes/lease.js';
 import { followsNobody, isPointedAt } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
 
-/** The votes are kept meanwhile: who believed in them before was renewed there for the last time before they were granted. */
+/** The votes are kept meanwhile. */
 export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
   const until = rivalsEndAt(k, e);
   e.rivalsUntil = until;
@@ -115,10 +115,7 @@ function followsUnknown(k: Keeper, { obs }: Link): boolean {
 function rivalsEndAt(k: Keeper, e: Election): number {
   const never = Number.NEGATIVE_INFINITY;
   if (foughtOver(k).length === 0) return never;
-  const votes = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote ?? null);
-  const grantedAt = Math.max(...votes.map((vote) => vote?.grantedAt ?? never));
-  // Its lease_ttl may be longer than the one here, as while people change it; T is longer than any.
-  const granted = grantedAt + failoverTimeMs(k.settings);
+  const granted = otherLeasesEndAt(k);
   if (foughtOver(k).some((link) => followsUnknown(k, link))) return granted;
   const ends = rivals(k, e).map((rival) => {
     const { name } = rival;

@@ -7,7 +7,17 @@ import { mustBeRemade } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { due, note, randomBetween, type Turn } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
-import { hasResigned, heldVoters, isForced, missedUntil, neededVotes, tryVotes } from '../votes/lease.js';
+import {
+  hasResigned,
+  heldVoters,
+  isForced,
+  missedUntil,
+  neededVotes,
+  otherLeasesEndAt,
+  resignationsOf,
+  tryVotes,
+} from '../votes/lease.js';
+import { watchVoters } from '../watch/looking.js';
 import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
@@ -46,6 +56,7 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
     });
     if (undecided.length > 0 && !due(k, turn, e.phaseAt + 100)) return;
     if (wantsMore && !due(k, turn, e.phaseAt + boundMs)) return;
+    if (outwaitsLease(k, turn, e)) return;
     note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
     if (awaitLease(k, turn, e)) return;
     return enterPhase(k, e, 'freeze');
@@ -98,6 +109,28 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   // Only a wait stays true. That it has let go may rest on a vote that was reset since: asked again when every vote has answered.
   e.leaseIsOver = k.registry?.syncNeeded === 0 && Number.isFinite(silentAt);
   return false;
+}
+
+/**
+ * The worker of a dead master reaches too few voters for its resignation to count, and is never silent on those. Then the votes
+ * are kept until no lease can be left. True while that lasts.
+ */
+function outwaitsLease(k: Keeper, turn: Turn, e: Election): boolean {
+  const { oldMaster } = e;
+  if (oldMaster === null || k.now >= leaseEndsAt(k, e) || isForced(k)) return false;
+  if (resignationsOf(k, oldMaster) === 0 || k.now - k.seenMasterAt < failoverTimeMs(k.settings)) return false;
+  const until = otherLeasesEndAt(k);
+  if (due(k, turn, until)) {
+    e.leaseIsOver = true;
+    // What was looked at before the wait says nothing any more.
+    e.startedAt = k.now;
+    return false;
+  }
+  if (!e.sent.has('outwaits'))
+    note(k, turn, 'election-outwaits', { master: oldMaster, waitMs: Math.round(until - k.now) });
+  e.sent.add('outwaits');
+  watchVoters(k, turn);
+  return true;
 }
 
 /**

@@ -6,7 +6,7 @@ import { missedOn } from '../lease-trace.js';
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, isIdle, send, type Turn, wake } from '../turn.js';
-import { leaseMarginMs, type Registry, type Voter } from '../types.js';
+import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from '../types.js';
 
 /** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee (protocol section 6). */
 export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
@@ -148,8 +148,21 @@ export function ownYouthMs(k: Keeper): number {
  * on the voter's side alone (a firewall's reset) leaves its holder believing until ttl.
  */
 export function hasResigned(k: Keeper, name: string): boolean {
-  const told = votersOf(k).filter((voter) => linkOf(k, voter.name)?.vote?.resigned.includes(name) === true);
-  return told.length >= neededVotes(k);
+  return resignationsOf(k, name) >= neededVotes(k);
+}
+
+/** On how many of the voters whose votes are held here. */
+export function resignationsOf(k: Keeper, name: string): number {
+  return votersOf(k).filter((voter) => linkOf(k, voter.name)?.vote?.resigned.includes(name) === true).length;
+}
+
+/**
+ * With a majority in hand: who believed in these votes before was renewed there for the last time before they were granted. Its lease_ttl
+ * may be longer than the one here, as while people change it; T is longer than any.
+ */
+export function otherLeasesEndAt(k: Keeper): number {
+  const grants = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote?.grantedAt ?? k.now);
+  return Math.max(...grants) + failoverTimeMs(k.settings);
 }
 
 /** Takes in the answer to a try. */

@@ -22,9 +22,9 @@ function untilSaid(
 
 /** The core that waits for the lease of a rival by its own lease_ttl. */
 export const rivalsByOwnTtl = one(
-  'core/election/rivals.js',
-  'grantedAt + failoverTimeMs(k.settings)',
-  'grantedAt + k.settings.leaseTtlMs',
+  'core/votes/lease.js',
+  'Math.max(...grants) + failoverTimeMs(k.settings)',
+  'Math.max(...grants) + k.settings.leaseTtlMs',
 );
 
 export const clocks: readonly Scenario[] = [

@@ -1,5 +1,5 @@
 /** Sync off: the word by which a former master spares the others the wait for its lease, and words that are true no more (I21). */
-import { crashesForGood, restartWorker, writesOn } from './circumstances.js';
+import { crashesForGood, mustServe, restartWorker, writesOn } from './circumstances.js';
 import { endHolder, keepsLeftSessions } from './left-sessions.js';
 import { one, type Scenario } from './scenario.js';
 
@@ -57,6 +57,24 @@ export const resignations: readonly Scenario[] = [
       replacements: [],
       inModel: keepsLeftSessions,
       shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 the server of the master is lost for good, and its worker reaches one of the two others',
+    why: 'that worker is never silent, and its resignation is on no majority',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.run(20_000);
+      stage.cut('n1', 'n3');
+      stage.run(30_000);
+      crashesForGood(stage, 'n1');
+      mustServe(stage, 40_000);
+      stage.server('n1').startFails = false;
+    },
+    without: {
+      rule: 'votes that were kept for T are no part of a lease',
+      replacements: one('core/election/voting.js', 'if (outwaitsLease(k, turn, e))', 'if (false)'),
+      shows: /^L1: /,
     },
   },
 ];
