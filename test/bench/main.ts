@@ -9,6 +9,7 @@ import { findPostgres } from '../../src/testbed/find-postgres.js';
 import { costOf } from '../../src/testbed/process-cost.js';
 import { until } from '../../src/testbed/until.js';
 import { auditWrites, createWritesTable, Writer } from '../../src/testbed/writer.js';
+import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
 import { killGuards } from '../support/guards.js';
 
@@ -60,7 +61,7 @@ async function withCluster<T>(
     keepaliveCount: 3,
     syncNames: 'ANY 1 (n1, n2, n3)',
   });
-  process.once('exit', () => cluster.removeNow());
+  atExit(() => cluster.removeNow());
   try {
     await cluster.create();
     await createWritesTable(cluster.node('n1').server);

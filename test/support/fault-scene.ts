@@ -2,6 +2,7 @@
  * A cluster whose nodes are hosts of their own, a client on each of them, and what one fault did to it: which rows were
  * acknowledged by whom, and when. Where a case ends the scene is made whole again for the next one.
  */
+
 import { cpSync, existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -9,6 +10,7 @@ import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testb
 import { endEverythingIn } from '../../src/testbed/leftovers.js';
 import { until } from '../../src/testbed/until.js';
 import { type Acknowledged, auditRows, createWritesTable } from '../../src/testbed/writer.js';
+import { atExit } from './at-exit.js';
 import { ClientBeside } from './client-beside.js';
 import { program } from './command-line.js';
 import { failoverTimeMs, installation, keepaliveMs, leaseTtlMs, untilAllVote } from './failover-cluster.js';
@@ -62,8 +64,7 @@ export class FaultScene {
   }
 
   async create(): Promise<void> {
-    process.once('exit', () => this.removeNow());
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
+    atExit(() => this.removeNow());
     this.hosts.create();
     this.options.prepare?.(this.cluster.folder);
     await this.cluster.create();
