@@ -212,7 +212,7 @@ export function unfinishedOf(obs: Observation): Origin | null {
  * Promotions that were asked for there and never got a row. Each makes the first timeline that is free, which may be a later one than was told. The
  * row of another master takes none back: PostgreSQL replays all it has received, that row too, before it leaves recovery.
  */
-function promised({ primaryConninfo, registry, startedAt }: Observation): readonly Origin[] {
+export function promised({ primaryConninfo, registry, startedAt }: Observation): readonly Origin[] {
   return toldOrigins(primaryConninfo).filter(
     (told) =>
       told.promisedBy === startedAt &&

@@ -63,6 +63,8 @@ export class Host implements Machine {
   attendedAt = 0;
   /** When a worker here last started the server. */
   startedServerAt = Number.NEGATIVE_INFINITY;
+  /** A fault: so many tries of its worker to end the server leave it running. */
+  failsToRetire = 0;
   /** The start of the server that the present worker waits for: before it that worker knows no cluster. 0 = it found a server. */
   awaitedIncarnation = 0;
   /** When a worker here last spoke for a lease. */

@@ -53,6 +53,10 @@ export class OwnServerModel implements OwnServer {
     const { server, world, mistakes } = this.#host;
     if (!mistakes.has('signal-last')) server.standbySignal = true;
     this.#later(world.random.tail(30, 300) + server.diesAfterMs, () => {
+      if (this.#host.failsToRetire > 0) {
+        this.#host.failsToRetire -= 1;
+        return this.#emit({ kind: 'server-retired', ok: false, detail: 'processes of the server are left' });
+      }
       server.crash('ended by its worker');
       this.#later(world.random.tail(5, 100), () => {
         markFenced(server, names);

@@ -7,7 +7,7 @@
 import type { Election } from '../election-state.js';
 import { workerSeenAt } from '../lease-trace.js';
 import { everybody, linkOf, votersOf } from '../links.js';
-import { isAskedToPromote } from '../ranking.js';
+import { isAskedToPromote, isRowless } from '../ranking.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
@@ -108,7 +108,9 @@ function foughtAt(k: Keeper, rival: Voter): number {
 
 /** It was pointed at a candidate that no row names any more: that one's stream may have brought its removal, and it was promoted all the same. */
 function followsUnknown(k: Keeper, { obs }: Link): boolean {
-  if (obs === null || obs.primaryConninfo.trim() === '' || followsNobody(obs)) return false;
+  if (obs === null || obs.primaryConninfo.trim() === '') return false;
+  // Who has got the promotion leaves such a source by itself (leaving.ts), and nothing tells any more whom it followed.
+  if (followsNobody(obs)) return isRowless(obs) && obs.inRecovery && !obs.fenced;
   return ![...votersOf(k), ...everybody(obs.registry).values()].some((node) => isPointedAt(obs, node));
 }
 

@@ -2,7 +2,7 @@
 import { isUndecided } from '../election/election-round.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links.js';
 import { retire } from '../own-server/own-server.js';
-import { isAskedToPromote } from '../ranking.js';
+import { promised } from '../ranking.js';
 import type { Arrived, Keeper } from '../state.js';
 import { note, type Turn } from '../turn.js';
 import { neededVotes, releaseVotes } from '../votes/lease.js';
@@ -44,20 +44,36 @@ export function isLeftover(k: Keeper): boolean {
 function isBeingPromoted(k: Keeper): boolean {
   const { role } = k;
   if (role.kind === 'down' && role.server !== 'unknown') return false;
+  // It is writable for all that is known, and the last look may be of before the request showed.
+  if (role.kind === 'down' && role.wasMaster) return true;
   if (role.kind === 'electing' && role.cause === 'failover' && !isUndecided(role)) {
     const isBefore = role.phase === 'fencing-command' || role.phase === 'promote';
     if (!isBefore || role.sent.has('promote')) return true;
   }
   const { obs } = ownLink(k);
-  return obs !== null && isAskedToPromote(obs);
+  // Also when it has left recovery: until its row is written it has nothing but the lease of that election.
+  return obs !== null && promised(obs).length > 0;
+}
+
+/** Those who have not got that row may need the vote of this server: it is started as a standby before the worker lets go. */
+function fenceForRestart(k: Keeper, turn: Turn): void {
+  const restarts = !isLeftover(k);
+  retire(k, turn);
+  if (k.role.kind === 'down') k.role.restarts = restarts;
+}
+
+function isBeingRestarted({ role }: Keeper): boolean {
+  if (role.kind !== 'down' || role.restarts !== true) return false;
+  return role.server === 'retired' || role.server === 'starting';
 }
 
 export function forgetIfRemoved(k: Keeper, turn: Turn): void {
   if (k.registry === null || isRegistered(k) || k.role.kind === 'idle' || k.role.kind === 'starting') return;
   if (k.role.kind === 'down' && (k.role.server === 'retiring' || k.role.server === 'retire-again')) return;
+  if (isBeingRestarted(k)) return;
   note(k, turn, 'removed');
   if (isLeftover(k) && k.role.kind !== 'down') return retire(k, turn);
-  if (isBeingPromoted(k)) return retire(k, turn);
+  if (isBeingPromoted(k)) return fenceForRestart(k, turn);
   releaseVotes(k, turn);
   k.role = { kind: 'idle', removed: true };
 }

@@ -1,5 +1,5 @@
 /** Sync off: a node that was asked to promote learns of its removal by a row that no majority has (I4, I22). */
-import { changeNodes, removeNode, waitsToPromote, writesOn } from './circumstances.js';
+import { changeNodes, isFull, mustServe, removeNode, waitsToPromote, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, takesNoStandby } from './streams.js';
@@ -15,7 +15,7 @@ function removedUnseen(stage: Stage): void {
       node.name === 'n2' ? { ...node, conninfo: `${node.conninfo} hostaddr=10.0.0.2` } : node,
     ),
   );
-  stage.until('n2 is no voter on n1', () => stage.row('n1').voters.length === 4);
+  stage.until('n2 is no voter on n1', () => stage.row('n1').voters.every(({ name }) => name !== 'n2'));
   stage.run(1000);
   removeNode(stage, 'n2');
 }
@@ -59,6 +59,12 @@ const mustEnd: Without = {
   replacements: one('core/roles/removal.js', 'if (isBeingPromoted(k))', 'if (false)'),
   shows: /^S1: /,
 };
+
+const onlyInRecovery = one(
+  'core/roles/removal.js',
+  'promised(obs).length',
+  'obs.inRecovery && promised(obs).length',
+);
 
 export const removedMeanwhile: readonly Scenario[] = [
   {
@@ -132,6 +138,140 @@ export const removedMeanwhile: readonly Scenario[] = [
       rule: 'a ballot that points at an unknown server is waited for',
       replacements: one('core/election/rivals.js', '(link) => followsUnknown(k, link)', '() => false'),
       shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I22 a node that is being promoted reads of its removal, and the first try to end its server fails',
+    why: 'until the next one it needs the votes and the guard as before',
+    setting: withFencing,
+    play(stage) {
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      stage.host('n2').failsToRetire = 1;
+      const goesOn = waitsToPromote(stage.server('n2').recovery);
+      stage.at('n2', 'promoting', () => stage.cluster.world.after(20, goesOn));
+      stage.untilDecided('n2', 'server-retire-failed');
+      letsIn();
+      othersGoOn(stage);
+    },
+    without: {
+      rule: 'a removed node goes on ending its server',
+      replacements: one('core/roles/removal.js', " || k.role.server === 'retire-again'", ''),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I22 the next worker sees in one look that its server has left recovery, and that its node was removed',
+    why: 'it is no longer asked to promote, and its hold is not in force',
+    setting: withFencing,
+    play(stage) {
+      const n2 = stage.host('n2');
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      const { recovery } = n2.server;
+      const goesOn = waitsToPromote(recovery);
+      stage.at('n2', 'promoting', () => Object.assign(recovery, { scheduleReplay: () => undefined }));
+      stage.untilDecision('n2', 'promoting');
+      n2.server.checkpointerBusyUntil = stage.now + 40_000;
+      stage.run(20);
+      n2.killWorker();
+      stage.isolate('n2');
+      stage.run(200);
+      n2.startWorker();
+      stage.untilDecision('n2', 'standby-connected');
+      stage.run(100);
+      Reflect.deleteProperty(recovery, 'scheduleReplay');
+      goesOn();
+      stage.untilDecided('n2', 'removed');
+      letsIn();
+      othersGoOn(stage);
+    },
+    without: {
+      rule: 'a promotion counts until its row is written, in recovery or not',
+      replacements: onlyInRecovery,
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I22 a promoted server takes no session of its worker, which reads on the former master that it was removed',
+    why: 'it has no row of its own yet, and is writable',
+    setting: { nodes: 5, names: '', neverMaster: others },
+    play(stage) {
+      removedUnseen(stage);
+      stage.at('n2', 'promoting', () => stage.cut('n2', others));
+      stage.at('n2', 'promoted', () => {
+        isFull(stage, 'n2', 30_000);
+        stage.endSessionOn('n2', 'n2');
+        stage.heal('n1', 'n2');
+      });
+      stage.untilDecided('n2', 'removed');
+      othersGoOn(stage);
+    },
+    without: {
+      rule: 'a server that may be writable and does not answer is ended when its node is removed',
+      replacements: [
+        ...onlyInRecovery,
+        ...one('core/roles/removal.js', "role.kind === 'down' && role.wasMaster", 'false'),
+      ],
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 those who have got that removal and the promotion leave the node that no row names',
+    why: 'their ballots point at nobody then',
+    setting: withFencing,
+    play(stage) {
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(3);
+      stage.host('n2').killWorker();
+      for (const name of others) pausesReplay(stage.server(name))();
+      stage.until('all have the promotion', () =>
+        others.every((name) => stage.server(name).branch.tli === 2),
+      );
+      stage.isolate('n2');
+      stage.until(
+        'all have left',
+        () => others.every((name) => stage.server(name).configuration.primaryConninfo.includes('no-server')),
+        5000,
+      );
+      letsIn();
+      othersGoOn(stage);
+    },
+    without: {
+      rule: 'a ballot that points at nobody, beside a promotion that was received, is waited for',
+      replacements: one(
+        'core/election/rivals.js',
+        'isRowless(obs) && obs.inRecovery && !obs.fenced',
+        'false',
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I25 one of three is fenced for a removal that only the master of before has, and that one is lost',
+    why: 'the third needs its vote',
+    setting: { nodes: 3, names: '', settings: { quorum: 'strict', fencingCommand: true } },
+    play(stage) {
+      stage.host('n3').killWorker();
+      removedUnseen(stage);
+      const takesStandbys = takesNoStandby(stage.server('n1'));
+      stage.resetStream('n2');
+      meetsWhileFencing(stage, () => stage.at('n2', 'node-back', () => stage.cut('n1', 'n2')));
+      stage.untilDecision('n2', 'promoting');
+      stage.heal('n1', 'n2');
+      stage.untilDecided('n2', 'removed', 1000);
+      stage.powerOff('n1');
+      takesStandbys();
+      stage.untilDecided('n2', 'server-retired');
+      stage.host('n3').startWorker();
+      mustServe(stage, 180_000);
+    },
+    without: {
+      rule: 'a server that is fenced for a removal is started as a standby',
+      replacements: one('core/roles/removal.js', 'if (isBeingRestarted(k))', 'if (false)'),
+      shows: /^L1: /,
     },
   },
 ];
