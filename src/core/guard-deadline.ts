@@ -2,7 +2,7 @@
  * Until when the own server may go on if nothing more is heard of this worker. The guard, a process of its own, ends the
  * server then: a worker that was killed or hangs cannot do it any more.
  */
-import { isUndecided } from './election/election-round.js';
+import { isUndecided, mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLaterTimeline } from './election/overtaken.js';
 import type { Election } from './election-state.js';
 import { linkOf, ownLink, votersOf } from './links.js';
@@ -58,7 +58,7 @@ export function guardOrder(k: Keeper): GuardOrder {
       return endAt(Math.min(leaseUntil(k) + graceMs, silentUntil), true);
     case 'electing': {
       const mayBeWritable =
-        role.cause === 'claim' || role.sent.has('promote') || ownLink(k).obs?.inRecovery === false;
+        role.cause === 'claim' || mayHaveLeftRecovery(role) || ownLink(k).obs?.inRecovery === false;
       if (!mayBeWritable) return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down' };
       if (role.giveUpAt !== null && isUndecided(role))
         return isNobodyElse(k, role, graceMs > 0)

@@ -175,8 +175,6 @@ export type Role =
       handover?: HandoverStop;
       /** It was told that the server is left as it is. */
       saidLeft?: boolean;
-      /** It is started once more, though its node seems to be removed (removal.ts). */
-      restarts?: boolean;
     }
   | {
       readonly kind: 'rejoining';

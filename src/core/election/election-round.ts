@@ -71,6 +71,11 @@ export function isUndecided(e: Election): boolean {
   return e.phase === 'gather' || e.phase === 'vote' || e.phase === 'catch-up' || e.phase === 'freeze';
 }
 
+/** pg_promote was sent, or the row of the epoch is under way or written. */
+export function mayHaveLeftRecovery({ phase, sent }: Election): boolean {
+  return sent.has('promote') || phase === 'epoch' || phase === 'establish' || phase === 'names';
+}
+
 /** Gives everything back. A failover goes back to watching; a claim tries again until its time is up. */
 export function abandon(
   k: Keeper,

@@ -24,6 +24,7 @@ import {
   holdMeanwhile,
   isUndecided,
   isUnderHold,
+  mayHaveLeftRecovery,
   waitUnderHold,
 } from './election-round.js';
 import { ingestFreeze, walkFreeze } from './freeze.js';
@@ -136,12 +137,7 @@ function hasLostOwnVote({ phase, sent }: Election, own: Link): boolean {
 function ownServerGone(k: Keeper, turn: Turn, e: Election, own: Link): boolean {
   // Ended by this worker itself, to give a vote back.
   if (own.failure === null && own.session !== 'open') return true;
-  const mayBeWritable =
-    e.cause === 'claim' ||
-    e.sent.has('promote') ||
-    e.phase === 'epoch' ||
-    e.phase === 'establish' ||
-    e.phase === 'names';
+  const mayBeWritable = e.cause === 'claim' || mayHaveLeftRecovery(e);
   const why =
     own.failure === null ? 'its own vote ran out' : `the own server ended the session (${own.detail})`;
   note(k, turn, 'election-aborted', { why });

@@ -1,5 +1,5 @@
 /** A node that is in the registry no more, or whose registry is gone: its worker lets go, unless its server may write beside a master. */
-import { isUndecided } from '../election/election-round.js';
+import { mayHaveLeftRecovery } from '../election/election-round.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links.js';
 import { retire } from '../own-server/own-server.js';
 import { promised } from '../ranking.js';
@@ -46,34 +46,29 @@ function isBeingPromoted(k: Keeper): boolean {
   if (role.kind === 'down' && role.server !== 'unknown') return false;
   // It is writable for all that is known, and the last look may be of before the request showed.
   if (role.kind === 'down' && role.wasMaster) return true;
-  if (role.kind === 'electing' && role.cause === 'failover' && !isUndecided(role)) {
-    const isBefore = role.phase === 'fencing-command' || role.phase === 'promote';
-    if (!isBefore || role.sent.has('promote')) return true;
-  }
+  if (role.kind === 'electing' && role.cause === 'failover' && mayHaveLeftRecovery(role)) return true;
   const { obs } = ownLink(k);
   // Also when it has left recovery: until its row is written it has nothing but the lease of that election.
   return obs !== null && promised(obs).length > 0;
 }
 
-/** Those who have not got that row may need the vote of this server: it is started as a standby before the worker lets go. */
-function fenceForRestart(k: Keeper, turn: Turn): void {
-  const restarts = !isLeftover(k);
-  retire(k, turn);
-  if (k.role.kind === 'down') k.role.restarts = restarts;
-}
-
-function isBeingRestarted({ role }: Keeper): boolean {
-  if (role.kind !== 'down' || role.restarts !== true) return false;
-  return role.server === 'retired' || role.server === 'starting';
+/** Until a majority shows the removal, those who have not got it may need the vote of this server: one that is down is brought up as ever. */
+function mayBeMissed(k: Keeper): boolean {
+  const without = votersOf(k).filter(({ name }) => {
+    const row = linkOf(k, name)?.obs?.registry;
+    return row != null && !everybody(row).has(k.settings.name);
+  });
+  return k.role.kind === 'down' && without.length < neededVotes(k);
 }
 
 export function forgetIfRemoved(k: Keeper, turn: Turn): void {
-  if (k.registry === null || isRegistered(k) || k.role.kind === 'idle' || k.role.kind === 'starting') return;
+  if (k.registry === null || isRegistered(k)) return;
+  if ((k.role.kind === 'idle' || k.role.kind === 'starting') && !isBeingPromoted(k)) return;
   if (k.role.kind === 'down' && (k.role.server === 'retiring' || k.role.server === 'retire-again')) return;
-  if (isBeingRestarted(k)) return;
+  const mayWrite = (isLeftover(k) && k.role.kind !== 'down') || isBeingPromoted(k);
+  if (!mayWrite && mayBeMissed(k)) return;
   note(k, turn, 'removed');
-  if (isLeftover(k) && k.role.kind !== 'down') return retire(k, turn);
-  if (isBeingPromoted(k)) return fenceForRestart(k, turn);
+  if (mayWrite) return retire(k, turn);
   releaseVotes(k, turn);
   k.role = { kind: 'idle', removed: true };
 }

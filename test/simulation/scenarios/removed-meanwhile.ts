@@ -1,5 +1,14 @@
 /** Sync off: a node that was asked to promote learns of its removal by a row that no majority has (I4, I22). */
-import { changeNodes, isFull, mustServe, removeNode, waitsToPromote, writesOn } from './circumstances.js';
+import {
+  changeNodes,
+  crashesForGood,
+  isFull,
+  mustServe,
+  removeNode,
+  waitsToPromote,
+  writesOn,
+} from './circumstances.js';
+import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, takesNoStandby } from './streams.js';
@@ -56,9 +65,11 @@ const withFencing = { nodes: 5, names: '', neverMaster: others, settings: { fenc
 
 const mustEnd: Without = {
   rule: 'a server that was asked to promote is ended when its node is removed',
-  replacements: one('core/roles/removal.js', 'if (isBeingPromoted(k))', 'if (false)'),
+  replacements: one('core/roles/removal.js', ' || isBeingPromoted(k)', ''),
   shows: /^S1: /,
 };
+
+const staysDown = one('core/roles/removal.js', 'if (!mayWrite && mayBeMissed(k))', 'if (false)');
 
 const onlyInRecovery = one(
   'core/roles/removal.js',
@@ -156,7 +167,10 @@ export const removedMeanwhile: readonly Scenario[] = [
     },
     without: {
       rule: 'a removed node goes on ending its server',
-      replacements: one('core/roles/removal.js', " || k.role.server === 'retire-again'", ''),
+      replacements: [
+        ...staysDown,
+        ...one('core/roles/removal.js', " || k.role.server === 'retire-again'", ''),
+      ],
       shows: /^S1: /,
     },
   },
@@ -211,8 +225,32 @@ export const removedMeanwhile: readonly Scenario[] = [
       rule: 'a server that may be writable and does not answer is ended when its node is removed',
       replacements: [
         ...onlyInRecovery,
+        ...staysDown,
         ...one('core/roles/removal.js', "role.kind === 'down' && role.wasMaster", 'false'),
       ],
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I22 worker and guard of a promoted server are killed, and the next worker finds its node removed',
+    why: 'it would leave that server to a guard that is not there',
+    setting: withFencing,
+    play(stage) {
+      const n2 = stage.host('n2');
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(3);
+      killWorkerAndGuard(n2);
+      stage.isolate('n2');
+      stage.run(200);
+      n2.startWorker();
+      letsIn();
+      othersGoOn(stage);
+    },
+    without: {
+      rule: 'a worker that starts without a node ends a server that is being promoted',
+      replacements: one('core/roles/removal.js', ' && !isBeingPromoted(k)', ''),
       shows: /^S1: /,
     },
   },
@@ -270,7 +308,29 @@ export const removedMeanwhile: readonly Scenario[] = [
     },
     without: {
       rule: 'a server that is fenced for a removal is started as a standby',
-      replacements: one('core/roles/removal.js', 'if (isBeingRestarted(k))', 'if (false)'),
+      replacements: staysDown,
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I25 the server of one of three crashes, and its worker reads of a removal that only the master has, which is lost then',
+    why: 'the third needs its vote',
+    setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
+    play(stage) {
+      for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());
+      removedUnseen(stage);
+      crashesForGood(stage, 'n2');
+      stage.heal('n1', 'n2');
+      stage.host('n2').resumeWorker();
+      stage.run(3000);
+      stage.powerOff('n1');
+      stage.server('n2').startFails = false;
+      stage.host('n3').resumeWorker();
+      mustServe(stage, 180_000);
+    },
+    without: {
+      rule: 'a server that is down is started until a majority shows its removal',
+      replacements: staysDown,
       shows: /^L1: /,
     },
   },
