@@ -11,6 +11,7 @@ import {
   hasResigned,
   heldVoters,
   isForced,
+  isNewlyHeld,
   missedUntil,
   neededVotes,
   otherLeasesEndAt,
@@ -56,6 +57,7 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
     });
     if (undecided.length > 0 && !due(k, turn, e.phaseAt + 100)) return;
     if (wantsMore && !due(k, turn, e.phaseAt + boundMs)) return;
+    if (awaitsLastLooks(k, e)) return;
     if (outwaitsLease(k, turn, e)) return;
     note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
     if (awaitLease(k, turn, e)) return;
@@ -109,6 +111,12 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   // Only a wait stays true. That it has let go may rest on a vote that was reset since: asked again when every vote has answered.
   e.leaseIsOver = k.registry?.syncNeeded === 0 && Number.isFinite(silentAt);
   return false;
+}
+
+/** The lease seems to have run out, by looks from before the votes: its holder may have renewed it since. */
+function awaitsLastLooks(k: Keeper, e: Election): boolean {
+  const endsAt = leaseEndsAt(k, e);
+  return Number.isFinite(endsAt) && k.now >= endsAt && [...k.links.values()].some(isNewlyHeld);
 }
 
 /**

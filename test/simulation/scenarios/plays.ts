@@ -16,6 +16,7 @@ import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
 import { hearsay } from './hearsay.js';
+import { lastLooks } from './last-looks.js';
 import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
 import { lateWords } from './late-words.js';
@@ -114,6 +115,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'late-words': lateWords,
   'second-claims': secondClaims,
   resignations,
+  lastLooks,
   namesakes,
   unresigned,
   'former-namesakes': formerNamesakes,
