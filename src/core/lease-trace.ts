@@ -108,6 +108,11 @@ export function lastLookAt(k: Keeper, { trace }: Link): number | null {
   return trace.seenAt < at ? at : null;
 }
 
+/** For good: a worker that was held up may read an answer before its timers, and others have gone by its silence (`lastWordAt`). */
+export function hasRunOut({ now, settings }: Keeper, vote: Vote): boolean {
+  return now >= vote.renewedAt + vote.ttlMs - leaseMarginMs(settings);
+}
+
 /** A statement that was sent then has been answered. Where lease_ttl was lowered since, others wait no longer than that. */
 export function renewed(vote: Vote, sentAt: number, leaseTtlMs: number): void {
   vote.renewedAt = Math.max(vote.renewedAt, sentAt);

@@ -5,7 +5,7 @@
 import type { Awaited } from './effects.js';
 import type { KeeperEvent } from './events.js';
 import { foreignReason, isForeignOn, witnessKeyOf } from './foreign-server.js';
-import { adopt, followTrace, noteWorkers, renewed } from './lease-trace.js';
+import { adopt, followTrace, hasRunOut, noteWorkers, renewed } from './lease-trace.js';
 import { newLink } from './new-keeper.js';
 import { isRowless } from './ranking.js';
 import type { Arrived, Keeper, Link } from './state.js';
@@ -261,7 +261,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   link.busy = null;
   signOfLife(link, sentAt);
   // Any answered statement on the session restarts idle_session_timeout on the voter: it renews.
-  if (link.vote !== null) renewed(link.vote, sentAt, k.settings.leaseTtlMs);
+  if (link.vote !== null && !hasRunOut(k, link.vote)) renewed(link.vote, sentAt, k.settings.leaseTtlMs);
   if (event.answer.kind === 'observed') {
     const { observation } = event.answer;
     const voter = voterNamed(k, link.voter);

@@ -243,12 +243,13 @@ export class Host implements Machine {
     this.unattendedSince = this.world.now;
   }
 
-  resumeWorker(): void {
+  /** 'last first': it reads a socket before it runs timers that were due earlier. */
+  resumeWorker(order?: 'last first'): void {
     if (!this.stalled) return;
     this.world.say(this.name, 'worker goes on');
     this.stalled = false;
     this.runningSince = this.world.now;
-    const backlog = this.#backlog;
+    const backlog = order === undefined ? this.#backlog : this.#backlog.reverse();
     this.#backlog = [];
     // Timers first, then sockets, or the other way round: both orders happen.
     for (const action of backlog) this.world.after(0.01, action);

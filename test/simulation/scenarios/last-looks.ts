@@ -1,6 +1,12 @@
 /** Sync off: what the master's worker says on a voter after the candidate's last look there, and before that one has the vote (I21). */
 import { writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+
+function untilWord(stage: Stage): void {
+  const session = [...stage.server('w1').sessions].find(({ owner }) => owner === 'n1');
+  stage.until('n1 says something on w1', () => (session?.idleSince ?? 0) > stage.now - 1.5);
+}
 
 export const lastLooks: readonly Scenario[] = [
   {
@@ -13,16 +19,13 @@ export const lastLooks: readonly Scenario[] = [
       settings: { keepaliveTimeMs: 1000, keepaliveCount: 3, leaseTtlMs: 2700 },
     },
     play(stage) {
-      const session = [...stage.server('w1').sessions].find(({ owner }) => owner === 'n1');
-      const untilWord = () =>
-        stage.until('n1 says something on w1', () => (session?.idleSince ?? 0) > stage.now - 1.5);
-      untilWord();
+      untilWord(stage);
       stage.run(300);
       stage.write('n1');
       stage.run(5);
       stage.cut('n1', 'n2');
       stage.run(600);
-      untilWord();
+      untilWord(stage);
       stage.run(5);
       stage.cut('n1', 'w1');
       stage.run(2380);
@@ -39,6 +42,32 @@ export const lastLooks: readonly Scenario[] = [
     without: {
       rule: 'a lease is over only by looks with the votes in hand',
       replacements: one('core/election/voting.js', 'if (awaitsLastLooks(k, e))', 'if (false)'),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 a renewal of the master is held up until its vote has run out, and its worker wakes up to the answer',
+    why: 'the last look has shown that session silent when nothing could be said in it any more',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      untilWord(stage);
+      stage.write('n1');
+      stage.run(5);
+      stage.cut('n1', ['n2', 'w1']);
+      stage.run(8900);
+      stage.host('n1').stallWorker();
+      stage.run(650);
+      stage.heal('n1', 'w1');
+      stage.run(20);
+      stage.host('n1').resumeWorker('last first');
+      stage.run(20);
+      stage.cut('n1', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      writesOn(stage, ['n1', 'n2'], 20_000);
+    },
+    without: {
+      rule: 'no answer brings back a vote that has run out',
+      replacements: one('core/links.js', ' && !hasRunOut(k, link.vote)', ''),
       shows: /^S1: /,
     },
   },
