@@ -108,9 +108,14 @@ export function lastLookAt(k: Keeper, { trace }: Link): number | null {
   return trace.seenAt < at ? at : null;
 }
 
+/** The voter frees it after the time that was set with it, whatever the settings say by now. */
+export function runsOutAt({ settings }: Keeper, vote: Vote): number {
+  return vote.renewedAt + vote.ttlMs - leaseMarginMs(settings);
+}
+
 /** For good: a worker that was held up may read an answer before its timers, and others have gone by its silence (`lastWordAt`). */
-export function hasRunOut({ now, settings }: Keeper, vote: Vote): boolean {
-  return now >= vote.renewedAt + vote.ttlMs - leaseMarginMs(settings);
+export function hasRunOut(k: Keeper, vote: Vote): boolean {
+  return k.now >= runsOutAt(k, vote);
 }
 
 /** A statement that was sent then has been answered. Where lease_ttl was lowered since, others wait no longer than that. */

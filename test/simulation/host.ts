@@ -86,6 +86,8 @@ export class Host implements Machine {
   awakeAt = Number.NEGATIVE_INFINITY;
   lostMs = 0;
   #backlog: (() => void)[] = [];
+  /** The worker's timer, among the backlog. */
+  #overdue: (() => void) | undefined;
   #sessions: SessionsModel | null = null;
   #ownServer: OwnServerModel | null = null;
 
@@ -103,7 +105,10 @@ export class Host implements Machine {
     this.settings = settings;
     this.#workerClass = workerClass;
     this.#watcher = watcher;
-    this.clock = new HostClock(world, (action) => this.run(action));
+    this.clock = new HostClock(world, (action) => {
+      this.run(action);
+      if (this.stalled) this.#overdue = this.#backlog.at(-1);
+    });
     this.guard = new GuardModel(this);
   }
 
@@ -243,15 +248,15 @@ export class Host implements Machine {
     this.unattendedSince = this.world.now;
   }
 
-  /** 'last first': it reads a socket before it runs timers that were due earlier. */
-  resumeWorker(order?: 'last first'): void {
+  /** Node runs an overdue timer first after SIGSTOP, and reads its sockets first where it was held up within a timer. */
+  resumeWorker(socketsFirst = false): void {
     if (!this.stalled) return;
     this.world.say(this.name, 'worker goes on');
     this.stalled = false;
     this.runningSince = this.world.now;
-    const backlog = order === undefined ? this.#backlog : this.#backlog.reverse();
+    const backlog = this.#backlog;
     this.#backlog = [];
-    // Timers first, then sockets, or the other way round: both orders happen.
+    if (socketsFirst) backlog.sort((a, b) => Number(a === this.#overdue) - Number(b === this.#overdue));
     for (const action of backlog) this.world.after(0.01, action);
     this.clock.resume();
   }

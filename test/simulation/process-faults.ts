@@ -36,9 +36,9 @@ export const processEffects = {
     host.stopWorker();
     return () => reviveWorker(cluster, host);
   },
-  'stall-worker': (_cluster, host) => {
+  'stall-worker': (cluster, host) => {
     host.stallWorker();
-    return () => host.resumeWorker();
+    return () => host.resumeWorker(cluster.world.random.chance(0.5));
   },
   'kill-guard': (_cluster, host) => {
     host.guard.die();

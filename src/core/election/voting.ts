@@ -116,7 +116,10 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
 /** The lease seems to have run out, by looks from before the votes: its holder may have renewed it since. */
 function awaitsLastLooks(k: Keeper, e: Election): boolean {
   const endsAt = leaseEndsAt(k, e);
-  return Number.isFinite(endsAt) && k.now >= endsAt && [...k.links.values()].some(isNewlyHeld);
+  if (!Number.isFinite(endsAt) || k.now < endsAt) return false;
+  return heldVoters(k)
+    .flatMap(({ name }) => linkOf(k, name) ?? [])
+    .some(isNewlyHeld);
 }
 
 /**

@@ -2,11 +2,11 @@
  * Votes and the lease. A vote is an advisory lock in a session; it is good, by this worker's own monotonic clock,
  * until its last answered renewal was sent + lease_ttl - margin. The lease is a majority of good votes.
  */
-import { missedOn } from '../lease-trace.js';
+import { missedOn, runsOutAt } from '../lease-trace.js';
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, isIdle, send, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from '../types.js';
+import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 
 /** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee (protocol section 6). */
 export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
@@ -32,9 +32,7 @@ export function neededOf({ voters, nodes }: Registry, quorum: 'auto' | 'strict')
 }
 
 function goodUntil(k: Keeper, link: Link): number {
-  if (link.vote === null) return Number.NEGATIVE_INFINITY;
-  // The voter frees it after the time that was set with it, whatever the settings say by now.
-  return link.vote.renewedAt + link.vote.ttlMs - leaseMarginMs(k.settings);
+  return link.vote === null ? Number.NEGATIVE_INFINITY : runsOutAt(k, link.vote);
 }
 
 export function isVoteGood(k: Keeper, link: Link): boolean {

@@ -59,7 +59,7 @@ export const lastLooks: readonly Scenario[] = [
       stage.run(650);
       stage.heal('n1', 'w1');
       stage.run(20);
-      stage.host('n1').resumeWorker('last first');
+      stage.host('n1').resumeWorker(true);
       stage.run(20);
       stage.cut('n1', 'w1');
       stage.endSessionOn('w1', 'n1');
