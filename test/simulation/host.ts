@@ -37,6 +37,9 @@ export interface HostWatcher {
   workerFailed(host: Host, error: unknown): void;
 }
 
+/** What wakes a worker's event loop. */
+type Source = 'socket' | 'timer';
+
 export class Host implements Machine {
   readonly name: string;
   readonly index: number;
@@ -85,9 +88,7 @@ export class Host implements Machine {
   /** The machine went on after a pause: when, and how much monotonic time it lost. */
   awakeAt = Number.NEGATIVE_INFINITY;
   lostMs = 0;
-  #backlog: (() => void)[] = [];
-  /** The worker's timer, among the backlog. */
-  #overdue: (() => void) | undefined;
+  #backlog: { readonly action: () => void; readonly source: Source }[] = [];
   #sessions: SessionsModel | null = null;
   #ownServer: OwnServerModel | null = null;
 
@@ -105,23 +106,17 @@ export class Host implements Machine {
     this.settings = settings;
     this.#workerClass = workerClass;
     this.#watcher = watcher;
-    this.clock = new HostClock(world, (action) => {
-      this.run(action);
-      if (this.stalled) this.#overdue = this.#backlog.at(-1);
-    });
+    this.clock = new HostClock(world, (action) => this.run(action, 'timer'));
     this.guard = new GuardModel(this);
   }
 
   // ---- the worker process ----
 
   /** Something for the worker's event loop. A stalled process finds it when it goes on. */
-  run(action: () => void): void {
+  run(action: () => void, source: Source = 'socket'): void {
     if (this.worker === null) return;
     if (this.stalled) {
-      const { generation } = this;
-      this.#backlog.push(() => {
-        if (this.generation === generation) this.run(action);
-      });
+      this.#backlog.push({ action, source });
       return;
     }
     try {
@@ -256,8 +251,12 @@ export class Host implements Machine {
     this.runningSince = this.world.now;
     const backlog = this.#backlog;
     this.#backlog = [];
-    if (socketsFirst) backlog.sort((a, b) => Number(a === this.#overdue) - Number(b === this.#overdue));
-    for (const action of backlog) this.world.after(0.01, action);
+    if (socketsFirst) backlog.sort((a, b) => Number(a.source === 'timer') - Number(b.source === 'timer'));
+    const { generation } = this;
+    for (const { action, source } of backlog)
+      this.world.after(0.01, () => {
+        if (this.generation === generation) this.run(action, source);
+      });
     this.clock.resume();
   }
 

@@ -88,7 +88,7 @@ class Kept {
       const { command, deadlineMs } = pending;
       if (this.pending === pending)
         this.#model.lose(this, 'timeout', `no answer to ${command.kind} in ${deadlineMs} ms`);
-    });
+    }, 'timer');
   };
 
   /** A message from the client has arrived: the backend reads it when it runs. */
@@ -216,7 +216,7 @@ export class SessionsModel implements VoterSessions {
   #watchOpening(kept: Kept): void {
     const { world, clock, settings } = this.#host;
     const pollMs = pollDeadlineMs(settings) / clock.rate;
-    const giveUp = (detail: string) => this.#host.run(() => this.lose(kept, 'timeout', detail));
+    const giveUp = (detail: string) => this.#host.run(() => this.lose(kept, 'timeout', detail), 'timer');
     world.after(pollMs, () => {
       if (kept.session !== null || kept.ended) return;
       if (!kept.taken) return giveUp('nobody took the connection');
