@@ -110,7 +110,7 @@ function foughtAt(k: Keeper, rival: Voter): number {
 function followsUnknown(k: Keeper, { obs }: Link): boolean {
   if (obs === null || obs.primaryConninfo.trim() === '') return false;
   // Who has got the promotion leaves such a source by itself (leaving.ts), and nothing tells any more whom it followed.
-  if (followsNobody(obs)) return isRowless(obs) && obs.inRecovery && !obs.fenced;
+  if (followsNobody(obs)) return isRowless(obs) && obs.inRecovery;
   return ![...votersOf(k), ...everybody(obs.registry).values()].some((node) => isPointedAt(obs, node));
 }
 

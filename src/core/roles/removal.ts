@@ -1,8 +1,8 @@
 /** A node that is in the registry no more, or whose registry is gone: its worker lets go, unless its server may write beside a master. */
 import { mayHaveLeftRecovery } from '../election/election-round.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links.js';
-import { retire } from '../own-server/own-server.js';
-import { promised } from '../ranking.js';
+import { enterDown, retire } from '../own-server/own-server.js';
+import { isRowless, promised } from '../ranking.js';
 import type { Arrived, Keeper } from '../state.js';
 import { note, type Turn } from '../turn.js';
 import { neededVotes, releaseVotes } from '../votes/lease.js';
@@ -49,20 +49,32 @@ function isBeingPromoted(k: Keeper): boolean {
   if (role.kind === 'electing' && role.cause === 'failover' && mayHaveLeftRecovery(role)) return true;
   const { obs } = ownLink(k);
   // Also when it has left recovery: until its row is written it has nothing but the lease of that election.
-  return obs !== null && promised(obs).length > 0;
+  return obs !== null && promised(obs).length > 0 && (obs.inRecovery || isRowless(obs));
 }
 
 /** Until a majority shows the removal, those who have not got it may need the vote of this server: one that is down is brought up as ever. */
 function mayBeMissed(k: Keeper): boolean {
+  return k.role.kind === 'down' && !isRemovalOnMajority(k);
+}
+
+function isRemovalOnMajority(k: Keeper): boolean {
   const without = votersOf(k).filter(({ name }) => {
     const row = linkOf(k, name)?.obs?.registry;
     return row != null && !everybody(row).has(k.settings.name);
   });
-  return k.role.kind === 'down' && without.length < neededVotes(k);
+  return without.length >= neededVotes(k);
+}
+
+/** The same for a standby that goes down after its worker has let go, and has not got that row itself. */
+function isLostTooSoon(k: Keeper): boolean {
+  const { obs, session, failure } = ownLink(k);
+  if (k.role.kind !== 'idle' || session !== 'none' || failure === null || failure === 'speaks') return false;
+  return obs?.inRecovery === true && everybody(obs.registry).has(k.settings.name) && !isRemovalOnMajority(k);
 }
 
 export function forgetIfRemoved(k: Keeper, turn: Turn): void {
   if (k.registry === null || isRegistered(k)) return;
+  if (isLostTooSoon(k)) enterDown(k, turn, false);
   if ((k.role.kind === 'idle' || k.role.kind === 'starting') && !isBeingPromoted(k)) return;
   if (k.role.kind === 'down' && (k.role.server === 'retiring' || k.role.server === 'retire-again')) return;
   const mayWrite = (isLeftover(k) && k.role.kind !== 'down') || isBeingPromoted(k);

@@ -42,6 +42,7 @@ import { pauses } from './pauses.js';
 import { remembered } from './remembered.js';
 import { removed } from './removed.js';
 import { removedMeanwhile } from './removed-meanwhile.js';
+import { removedUnproven } from './removed-unproven.js';
 import { resignations } from './resignations.js';
 import { restarts } from './restarts.js';
 import { rights } from './rights.js';
@@ -91,6 +92,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   newcomers,
   removed,
   'removed-meanwhile': removedMeanwhile,
+  'removed-unproven': removedUnproven,
   pauses,
   settings,
   mistakes,

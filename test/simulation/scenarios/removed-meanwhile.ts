@@ -16,7 +16,7 @@ import { pausesReplay, takesNoStandby } from './streams.js';
 const others = ['n3', 'n4', 'n5'];
 
 /** n2 gets another address. n1 is cut off as it takes n2 out of the voters for that, and people remove n2 there. */
-function removedUnseen(stage: Stage): void {
+export function removedUnseen(stage: Stage): void {
   stage.run(20_000);
   stage.at('n1', 'voter-removed', () => stage.isolate('n1'));
   changeNodes(stage, (nodes) =>
@@ -48,7 +48,7 @@ function meetsWhileFencing(stage: Stage, then: () => void): void {
 }
 
 /** The old stream of n2 brings the last rows of n1, which nobody replays before the request. Returns what lets its worker in on n1. */
-function removalIsOnItsWay(stage: Stage): () => void {
+export function removalIsOnItsWay(stage: Stage, followers = others): () => void {
   // Its worker gets no session there yet.
   const n1 = stage.server('n1');
   const accept = n1.accept.bind(n1);
@@ -56,7 +56,7 @@ function removalIsOnItsWay(stage: Stage): () => void {
     if (kind !== 'worker' || connection.ends[0].name !== 'n2') accept(connection, kind, ...rest);
   };
   meetsWhileFencing(stage, () => {
-    for (const name of ['n2', ...others]) stage.at('n2', 'promoting', pausesReplay(stage.server(name)));
+    for (const name of ['n2', ...followers]) stage.at('n2', 'promoting', pausesReplay(stage.server(name)));
   });
   return () => Reflect.deleteProperty(n1, 'accept');
 }
@@ -279,11 +279,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that points at nobody, beside a promotion that was received, is waited for',
-      replacements: one(
-        'core/election/rivals.js',
-        'isRowless(obs) && obs.inRecovery && !obs.fenced',
-        'false',
-      ),
+      replacements: one('core/election/rivals.js', 'isRowless(obs) && obs.inRecovery', 'false'),
       shows: /^S1: /,
     },
   },

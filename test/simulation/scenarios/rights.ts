@@ -4,7 +4,7 @@ import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
 /** `revoke usage on schema pgkeeper`: whoever has replayed it shows no registry (DROP SCHEMA does the same). Gives the way back. */
-function revoke(stage: Stage, master: string): () => void {
+export function revoke(stage: Stage, master: string): () => void {
   const { branch } = stage.server(master);
   const lsn = stage.server(master).append(60);
   stage.say('revoke usage on schema pgkeeper');

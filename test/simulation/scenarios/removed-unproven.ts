@@ -1,0 +1,101 @@
+/** What the promise in a server's files does not tell of a node that no row names (I22). */
+import { markFenced } from '../own-server-model.js';
+import { mustServe, writesOn } from './circumstances.js';
+import { removalIsOnItsWay, removedUnseen } from './removed-meanwhile.js';
+import { revoke } from './rights.js';
+import { one, type Scenario } from './scenario.js';
+import { pausesReplay, takesNoStandby } from './streams.js';
+
+export const removedUnproven: readonly Scenario[] = [
+  {
+    name: 'I21 a fenced node has got that removal and the promotion, and leaves the node that no row names',
+    why: 'its ballot is the only one that the next candidate sees, and points at nobody',
+    setting: {
+      nodes: 3,
+      names: '',
+      neverMaster: ['n3'],
+      settings: { quorum: 'strict', fencingCommand: true },
+    },
+    play(stage) {
+      const n3 = stage.server('n3');
+      removedUnseen(stage);
+      // As its worker leaves it after a promotion that failed before it began. Only a master takes that mark away.
+      stage.host('n3').killWorker();
+      n3.crash('ended by its guard');
+      markFenced(n3, null);
+      stage.host('n3').startWorker();
+      const letsIn = removalIsOnItsWay(stage, ['n3']);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(3);
+      stage.host('n2').killWorker();
+      pausesReplay(n3)();
+      stage.until('n3 has the promotion', () => n3.branch.tli === 2);
+      stage.isolate('n2');
+      stage.until('n3 has left', () => n3.configuration.primaryConninfo.includes('no-server'), 5000);
+      letsIn();
+      stage.heal('n1', 'n3');
+      writesOn(stage, ['n1', 'n2', 'n3'], 60_000);
+    },
+    without: {
+      rule: 'a ballot that points at nobody is waited for on a fenced node, too',
+      replacements: one(
+        'core/election/rivals.js',
+        'isRowless(obs) && obs.inRecovery',
+        'isRowless(obs) && obs.inRecovery && !obs.fenced',
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I22 after a failover the registry is dropped and made anew, with another name for the master',
+    why: 'the promise of that promotion is still in the files of the master, and no row tells of it any more',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      stage.boot('n1');
+      stage.run(60_000);
+      const row = stage.row('n2');
+      const grant = revoke(stage, 'n2');
+      for (const name of ['n1', 'n2', 'n3']) stage.untilDecided(name, 'removed');
+      const nodes = row.nodes.filter(({ name }) => name === 'n2').map((node) => ({ ...node, name: 'db2' }));
+      const promotions = row.promotions.slice(-1).map(({ timeline, id }) => ({ timeline, id }));
+      stage
+        .server('n2')
+        .writeRow({ ...row, epoch: 1, version: 1, master: 'db2', nodes, voters: nodes, promotions });
+      stage.run(100);
+      grant();
+      stage.never('the master is ended', 30_000, () => !stage.server('n2').writable);
+      stage.server('n2').writeRow({ ...row, version: row.version + 1 });
+    },
+    without: {
+      rule: 'a promise counts only while the server is in recovery, or on a timeline that its row does not reach',
+      replacements: one('core/roles/removal.js', '(obs.inRecovery || isRowless(obs))', 'true'),
+      shows: /the master is ended/,
+    },
+  },
+  {
+    name: 'I25 the worker of one of three reads of a removal that only the master has; that one is lost, and its own server crashes',
+    why: 'the third needs its vote',
+    setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
+    play(stage) {
+      for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());
+      removedUnseen(stage);
+      const takesStandbys = takesNoStandby(stage.server('n1'));
+      stage.resetStream('n2');
+      stage.heal('n1', 'n2');
+      stage.host('n2').resumeWorker();
+      stage.untilDecided('n2', 'removed');
+      stage.powerOff('n1');
+      takesStandbys();
+      stage.server('n2').crash('kill -9');
+      stage.host('n3').resumeWorker();
+      mustServe(stage, 180_000);
+    },
+    without: {
+      rule: 'a standby that goes down after its worker has let go is started until a majority shows its removal',
+      replacements: one('core/roles/removal.js', 'if (isLostTooSoon(k))', 'if (false)'),
+      shows: /^L1: /,
+    },
+  },
+];
