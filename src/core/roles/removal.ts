@@ -20,7 +20,9 @@ function mayOthersElect(k: Keeper): boolean {
 export function forgetDroppedSchema(k: Keeper, turn: Turn, arrived: Arrived): void {
   if (arrived.voter !== k.settings.name || arrived.answer.kind !== 'observed') return;
   const { inRecovery, registry } = arrived.answer.observation;
-  if (registry !== null || k.registry === null || (!inRecovery && mayOthersElect(k))) return;
+  if (registry !== null || k.registry === null) return;
+  const mayLead = !inRecovery || isBeingPromoted(k);
+  if (mayLead && mayOthersElect(k)) return;
   k.registry = null;
   note(k, turn, 'removed');
   releaseVotes(k, turn);

@@ -65,10 +65,11 @@ const withFencing = { nodes: 5, names: '', neverMaster: others, settings: { fenc
 
 const mustEnd: Without = {
   rule: 'a server that was asked to promote is ended when its node is removed',
-  replacements: one('core/roles/removal.js', ' || isBeingPromoted(k)', ''),
+  replacements: one('core/roles/removal.js', ') || isBeingPromoted(k)', ')'),
   shows: /^S1: /,
 };
 
+const letsGoAtStart = one('core/roles/removal.js', ' && !isBeingPromoted(k)', '');
 const staysDown = one('core/roles/removal.js', 'if (!mayWrite && mayBeMissed(k))', 'if (false)');
 
 const onlyInRecovery = one(
@@ -169,6 +170,7 @@ export const removedMeanwhile: readonly Scenario[] = [
       rule: 'a removed node goes on ending its server',
       replacements: [
         ...staysDown,
+        ...letsGoAtStart,
         ...one('core/roles/removal.js', " || k.role.server === 'retire-again'", ''),
       ],
       shows: /^S1: /,
@@ -250,7 +252,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker that starts without a node ends a server that is being promoted',
-      replacements: one('core/roles/removal.js', ' && !isBeingPromoted(k)', ''),
+      replacements: letsGoAtStart,
       shows: /^S1: /,
     },
   },

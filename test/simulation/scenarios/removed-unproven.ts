@@ -1,6 +1,6 @@
 /** What the promise in a server's files does not tell of a node that no row names (I22). */
 import { markFenced } from '../own-server-model.js';
-import { mustServe, writesOn } from './circumstances.js';
+import { mustServe, waitsToPromote, writesOn } from './circumstances.js';
 import { removalIsOnItsWay, removedUnseen } from './removed-meanwhile.js';
 import { revoke } from './rights.js';
 import { one, type Scenario } from './scenario.js';
@@ -96,6 +96,35 @@ export const removedUnproven: readonly Scenario[] = [
       rule: 'a standby that goes down after its worker has let go is started until a majority shows its removal',
       replacements: one('core/roles/removal.js', 'if (isLostTooSoon(k))', 'if (false)'),
       shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I22 a node that is being promoted gets by its old stream that the registry is dropped',
+    why: 'the others have not got that, and elect',
+    setting: { nodes: 5, names: '', settings: { fencingCommand: true } },
+    play(stage) {
+      const others = ['n3', 'n4', 'n5'];
+      stage.run(20_000);
+      stage.isolate('n1');
+      const grant = revoke(stage, 'n1');
+      const letsIn = removalIsOnItsWay(stage, []);
+      stage.at('n2', 'nodes-frozen', () => {
+        for (const name of others) stage.stallStream(name);
+      });
+      const goesOn = waitsToPromote(stage.server('n2').recovery);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(200);
+      stage.isolate('n2');
+      goesOn();
+      letsIn();
+      for (const name of others) stage.resetStream(name);
+      writesOn(stage, ['n2', ...others], 60_000);
+      grant();
+    },
+    without: {
+      rule: 'a promotion goes on under its lease until a majority shows that the registry is gone',
+      replacements: one('core/roles/removal.js', '!inRecovery || isBeingPromoted(k)', '!inRecovery'),
+      shows: /^S1: /,
     },
   },
 ];

@@ -63,7 +63,7 @@ export const rights: readonly Scenario[] = [
     },
     without: {
       rule: 'a master without a registry goes on under its lease until a majority is without one, too',
-      replacements: one('core/roles/removal.js', '(!inRecovery && mayOthersElect(k))', 'false'),
+      replacements: one('core/roles/removal.js', 'mayLead && mayOthersElect(k)', 'false'),
       shows: /S1/,
     },
   },
