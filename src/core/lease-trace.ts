@@ -62,7 +62,9 @@ export function followTrace(k: Keeper, link: Link, askedAt: number): void {
   const endsAt = trace.saidAt + k.settings.leaseTtlMs;
   // Ended in silence, as a look showed before; else cut, and the worker may have been answered until a moment ago:
   // each word since the last look has put `endsAt` off.
-  if (k.now >= endsAt && trace.seenAt >= lastWordAt(k, trace.saidAt)) return;
+  // How long it was silent before a jump of that voter's clock nobody knows.
+  const silentSince = Math.max(trace.saidAt, link.missedUntil);
+  if (k.now >= endsAt && trace.seenAt >= lastWordAt(k, silentSince)) return;
   k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);
 }
 
@@ -92,9 +94,12 @@ function followNewMaster(k: Keeper, master: string | null): void {
   }
 }
 
-/** A worker that has said nothing for so long takes its vote for lost, and never says anything in that session again. */
+/**
+ * A worker that has said nothing for lease_ttl - margin takes its vote for lost, and never says anything in that session again. The
+ * voter's clock tells that, and may have been set forward by half a margin unnoticed (`wasSetForward`).
+ */
 function lastWordAt({ settings }: Keeper, saidAt: number): number {
-  return saidAt + settings.leaseTtlMs - leaseMarginMs(settings);
+  return saidAt + settings.leaseTtlMs - leaseMarginMs(settings) / 2;
 }
 
 /**
@@ -110,7 +115,9 @@ export function lastLookAt(k: Keeper, { trace }: Link): number | null {
 
 /** The voter frees it after the time that was set with it, whatever the settings say by now. */
 export function runsOutAt({ settings }: Keeper, vote: Vote): number {
-  return vote.renewedAt + vote.ttlMs - leaseMarginMs(settings);
+  // The margin of a lease_ttl that was raised since may be more than all of that time.
+  const leaseTtlMs = Math.min(vote.ttlMs, settings.leaseTtlMs);
+  return vote.renewedAt + vote.ttlMs - leaseMarginMs({ leaseTtlMs });
 }
 
 /** For good: a worker that was held up may read an answer before its timers, and others have gone by its silence (`lastWordAt`). */

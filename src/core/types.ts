@@ -206,7 +206,7 @@ export function pollDeadlineMs(settings: CoreSettings): number {
 export const startupPolls = 3;
 
 /** Safety margin between the holder's idea of a lease and the voter's: 5 %, at least 20 ms. */
-export function leaseMarginMs(settings: CoreSettings): number {
+export function leaseMarginMs(settings: Pick<CoreSettings, 'leaseTtlMs'>): number {
   return Math.max(20, settings.leaseTtlMs * 0.05);
 }
 

@@ -151,7 +151,8 @@ export function hasResigned(k: Keeper, name: string): boolean {
 
 /** On how many of the voters whose votes are held here. */
 export function resignationsOf(k: Keeper, name: string): number {
-  return votersOf(k).filter((voter) => linkOf(k, voter.name)?.vote?.resigned.includes(name) === true).length;
+  return heldVoters(k).filter((voter) => linkOf(k, voter.name)?.vote?.resigned.includes(name) === true)
+    .length;
 }
 
 /**

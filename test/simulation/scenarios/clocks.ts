@@ -62,6 +62,89 @@ export const clocks: readonly Scenario[] = [
     },
   },
   {
+    name: 'I21 sync off: the clock of a voter is set forward by 2 s while the master is silent there, which renews once more',
+    why: 'the last look has shown a silence after which nothing can be said, and that was 2 s shorter',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      const n1 = stage.host('n1');
+      stage.run(40_000);
+      // Until the next look of n2 is less than a second after a word of n1. A new session shifts its rhythm.
+      for (let i = 0; i === 0 || stage.now - lastWord(stage, 'w1', 'n2') < 3000; i++) {
+        stage.run(100);
+        if (i % 3 === 0) stage.endSessionOn('w1', 'n2');
+        untilSaid(stage, 'w1', 'n1');
+      }
+      stage.run(5);
+      stage.cut('n1', 'n2');
+      n1.stallWorker();
+      stage.server('w1').clock.jump(2000);
+      stage.run(7800);
+      n1.resumeWorker();
+      stage.run(20);
+      stage.cut('n1', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      writesOn(stage, ['n1', 'n2'], 25_000);
+    },
+    without: {
+      rule: 'a silence counts from the jump of the clock that tells it',
+      replacements: one('core/lease-trace.js', 'Math.max(trace.saidAt, link.missedUntil)', 'trace.saidAt'),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 sync off: the clock of a voter is set forward by too little to be noticed, and the master renews in the last moment',
+    why: 'the last look came 200 ms before the vote would have run out',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      const n1 = stage.host('n1');
+      stage.run(40_000);
+      // Its own vote lasts as long as that one.
+      do untilSaid(stage, 'w1', 'n1');
+      while (stage.now - lastWord(stage, 'n1', 'n1') > 60);
+      stage.run(5);
+      stage.cut('n1', 'n2');
+      n1.stallWorker();
+      stage.server('w1').clock.jump(200);
+      stage.run(9380);
+      n1.resumeWorker();
+      stage.run(20);
+      stage.cut('n1', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      writesOn(stage, ['n1', 'n2'], 25_000);
+    },
+    without: {
+      rule: 'the last look leaves room for a jump that is not noticed',
+      replacements: one(
+        'core/lease-trace.js',
+        'leaseTtlMs - leaseMarginMs(settings) / 2',
+        'leaseTtlMs - leaseMarginMs(settings)',
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I1 sync off: lease_ttl is raised from 600 ms to 10 s under a healthy master',
+    why: 'its votes keep their time, and the new margin is nearly all of that',
+    setting: { nodes: 3, names: '', settings: { leaseTtlMs: 600 } },
+    play(stage) {
+      for (const host of stage.cluster.hosts) {
+        host.settings = { ...host.settings, leaseTtlMs: 10_000 };
+        host.worker?.changeSettings({ ...host.settings, name: host.name });
+      }
+      stage.run(20_000);
+      stage.expectNotDecided('lease-lapsed');
+    },
+    without: {
+      rule: 'the margin of a vote is that of its own time',
+      replacements: one(
+        'core/lease-trace.js',
+        'Math.min(vote.ttlMs, settings.leaseTtlMs)',
+        'settings.leaseTtlMs',
+      ),
+      shows: /lease-lapsed/,
+    },
+  },
+  {
     name: 'I2 sync off: the machine of the master sleeps through a failover, and wakes up behind a cut',
     why: 'by its monotonic clock the lease has just been renewed',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { leaseTtlMs: 14_000 } },

@@ -54,9 +54,11 @@ export const lastLooks: readonly Scenario[] = [
       stage.write('n1');
       stage.run(5);
       stage.cut('n1', ['n2', 'w1']);
+      // Else the last look comes with the guard.
+      stage.server('w1').clock.jump(200);
       stage.run(8900);
       stage.host('n1').stallWorker();
-      stage.run(650);
+      stage.run(680);
       stage.heal('n1', 'w1');
       stage.run(20);
       stage.host('n1').resumeWorker(true);
