@@ -5,7 +5,7 @@
  */
 
 import type { Keeper, Link, Vote } from './state.js';
-import { compareRegistry, leaseMarginMs, type Observation, type Registry } from './types.js';
+import { compareRegistry, failoverTimeMs, leaseMarginMs, type Observation, type Registry } from './types.js';
 import { mayBeOf } from './worker-names.js';
 
 /** Until when something was said on that voter of which this worker may have seen nothing. */
@@ -96,10 +96,13 @@ function followNewMaster(k: Keeper, master: string | null): void {
 
 /**
  * A worker that has said nothing for lease_ttl - margin takes its vote for lost, and never says anything in that session again. The
- * voter's clock tells that, and may have been set forward by half a margin unnoticed (`wasSetForward`).
+ * voter's clock tells that, and may have been set forward by half a margin unnoticed (`wasSetForward`). It is the lease_ttl of the
+ * master that counts: it may be longer than the one here, as while people change it. T is longer than any.
  */
-function lastWordAt({ settings }: Keeper, saidAt: number): number {
-  return saidAt + settings.leaseTtlMs - leaseMarginMs(settings) / 2;
+function lastWordAt({ settings, links, registry }: Keeper, saidAt: number): number {
+  const shownMs = links.get(registry?.master ?? '')?.obs?.leaseTtlMs ?? failoverTimeMs(settings);
+  const leaseTtlMs = Math.max(settings.leaseTtlMs, shownMs);
+  return saidAt + leaseTtlMs - leaseMarginMs(settings) / 2;
 }
 
 /**

@@ -157,6 +157,8 @@ export interface Observation {
   /** Age of this server's shared memory (checkpointer start), ms: locks older than that do not exist. */
   readonly birthAgeMs: number;
   readonly priority: number;
+  /** That of the worker beside this server; missing where none shows it. */
+  readonly leaseTtlMs?: number | undefined;
   readonly replication: readonly ReplicationRow[];
   /** Workers of this cluster with a session there, and for how long each has said nothing on it, ms. */
   readonly workers: readonly WorkerTrace[];

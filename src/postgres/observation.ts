@@ -214,6 +214,7 @@ export function observationOf(row: ObservationRow): Observation {
     startedAt: Number(row.started_at),
     birthAgeMs: row.birth_age_ms === null ? 0 : Number(row.birth_age_ms),
     priority: shownSettingsOf(row.worker_shows)?.priority ?? Number(row.priority || 100),
+    leaseTtlMs: shownSettingsOf(row.worker_shows)?.leaseTtlMs,
     replication: replicationOf(row.replication),
     workers: row.workers ?? [],
     overruled: row.overruled,

@@ -112,6 +112,10 @@ export class Host implements Machine {
 
   // ---- the worker process ----
 
+  get shownLeaseTtlMs(): number | undefined {
+    return this.worker === null ? undefined : this.settings.leaseTtlMs;
+  }
+
   /** Something for the worker's event loop. A stalled process finds it when it goes on. */
   run(action: () => void, source: Source = 'socket'): void {
     if (this.worker === null) return;

@@ -83,6 +83,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     startedAt: Math.round(server.bornAt),
     birthAgeMs: server.clock.ageMs(server.bornAt),
     priority: configuration.priority,
+    leaseTtlMs: server.machine.shownLeaseTtlMs,
     replication: server.senders.map((sender) => ({
       name: sender.name,
       state: sender.state,

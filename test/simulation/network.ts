@@ -13,6 +13,8 @@ export interface Machine {
   powered: boolean;
   /** The hypervisor has stopped it. */
   paused: boolean;
+  /** What its worker shows on its server. */
+  readonly shownLeaseTtlMs?: number | undefined;
 }
 
 export type Path = 'up' | 'drop' | 'reject';

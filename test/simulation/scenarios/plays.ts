@@ -34,6 +34,7 @@ import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
 import { otherRows } from './other-rows.js';
+import { otherTtl } from './other-ttl.js';
 import { outlivedPromises } from './outlived.js';
 import { ownWal } from './own-wal.js';
 import { ownWord } from './own-word.js';
@@ -106,6 +107,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   ballots,
   'newer-rows': newerRows,
   'other-rows': otherRows,
+  'other-ttl': otherTtl,
   'switched-off': switchedOff,
   'last-row': lastRow,
   unproven,

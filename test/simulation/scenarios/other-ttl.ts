@@ -1,0 +1,60 @@
+/** Sync off: the master's lease_ttl is longer than the candidate's, as while people change it (I21). */
+import { writesOn } from './circumstances.js';
+import { one, type Scenario, type Without } from './scenario.js';
+import type { Stage } from './stage.js';
+
+function setTtl(stage: Stage, name: string, leaseTtlMs: number): void {
+  const host = stage.host(name);
+  host.settings = { ...host.settings, leaseTtlMs };
+  host.worker?.changeSettings({ ...host.settings, name });
+  stage.run(20_000);
+}
+
+function untilWord(stage: Stage): void {
+  const session = [...stage.server('w1').sessions].find(({ owner }) => owner === 'n1');
+  stage.until('n1 says something on w1', () => (session?.idleSince ?? 0) > stage.now - 1.5);
+  stage.run(5);
+}
+
+const byOwnTtl: Without = {
+  rule: 'a session has ended by its silence only after the lease_ttl of the master',
+  replacements: one('core/lease-trace.js', 'Math.max(settings.leaseTtlMs, shownMs)', 'settings.leaseTtlMs'),
+  shows: /^S1: /,
+};
+
+export const otherTtl: readonly Scenario[] = [
+  {
+    name: 'I21 lease_ttl is lowered on the standby so far; the master renews in its own rhythm, and that session is reset',
+    why: 'by the shorter lease_ttl nothing could be said in it any more',
+    setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 14_000 } },
+    play(stage) {
+      setTtl(stage, 'n2', 2000);
+      untilWord(stage);
+      stage.cut('n1', 'n2');
+      untilWord(stage);
+      untilWord(stage);
+      stage.cut('n1', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      writesOn(stage, ['n1', 'n2'], 25_000);
+    },
+    without: byOwnTtl,
+  },
+  {
+    name: 'I21 lease_ttl is lowered on the standby so far; the worker of the master stands still, renews, and that session is reset',
+    why: 'by the shorter lease_ttl nothing could be said in it any more',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      setTtl(stage, 'n2', 5000);
+      untilWord(stage);
+      stage.cut('n1', 'n2');
+      stage.host('n1').stallWorker();
+      stage.run(7000);
+      stage.host('n1').resumeWorker();
+      stage.run(20);
+      stage.cut('n1', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      writesOn(stage, ['n1', 'n2'], 25_000);
+    },
+    without: byOwnTtl,
+  },
+];
