@@ -5,6 +5,8 @@ import { enterDown, retire } from '../own-server/own-server.js';
 import { isRowless, promised } from '../ranking.js';
 import type { Arrived, Keeper } from '../state.js';
 import { note, type Turn } from '../turn.js';
+import type { Observation } from '../types.js';
+import { toldOrigins } from '../votes/ballot.js';
 import { neededVotes, releaseVotes } from '../votes/lease.js';
 import { isRegistered } from './starting.js';
 
@@ -50,8 +52,18 @@ function isBeingPromoted(k: Keeper): boolean {
   if (role.kind === 'down' && role.wasMaster) return true;
   if (role.kind === 'electing' && role.cause === 'failover' && mayHaveLeftRecovery(role)) return true;
   const { obs } = ownLink(k);
+  if (obs !== null && hasBootedAsPromoted(obs)) return true;
   // Also when it has left recovery: until its row is written it has nothing but the lease of that election.
   return obs !== null && promised(obs).length > 0 && (obs.inRecovery || isRowless(obs));
+}
+
+/** A start takes back a request, but not the timeline that came of it. One that was fenced since is writable by its people's wish. */
+function hasBootedAsPromoted(obs: Observation): boolean {
+  if (obs.inRecovery || obs.fenced || !isRowless(obs)) return false;
+  return toldOrigins(obs.primaryConninfo).some(
+    ({ timeline, promisedBy }) =>
+      promisedBy !== undefined && promisedBy !== obs.startedAt && timeline === obs.timeline,
+  );
 }
 
 /** Until a majority shows the removal, those who have not got it may need the vote of this server: one that is down is brought up as ever. */

@@ -8,6 +8,35 @@ import { pausesReplay, takesNoStandby } from './streams.js';
 
 export const removedUnproven: readonly Scenario[] = [
   {
+    name: 'I22 a promoted server has got the row of its removal, loses power before it is fenced, and boots',
+    why: 'the promise is of the start before, and it would pass for a removed node that lives on by itself',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'], settings: { fencingCommand: true } },
+    play(stage) {
+      const others = ['n3', 'n4', 'n5'];
+      removedUnseen(stage);
+      const letsIn = removalIsOnItsWay(stage);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(3);
+      stage.host('n2').killWorker();
+      stage.until('n2 has left recovery', () => stage.server('n2').writable);
+      stage.run(100);
+      stage.powerOff('n2');
+      letsIn();
+      stage.isolate('n2');
+      stage.heal('n1', others);
+      stage.run(60_000);
+      stage.heal('n2');
+      stage.bootServerFirst('n2');
+      stage.run(60_000);
+      writesOn(stage, ['n1', 'n2'], 10_000);
+    },
+    without: {
+      rule: 'a promotion without its row counts after a start of the server, too',
+      replacements: one('core/roles/removal.js', '&& hasBootedAsPromoted(obs)', '&& false'),
+      shows: /^S[13]: /,
+    },
+  },
+  {
     name: 'I21 a fenced node has got that removal and the promotion, and leaves the node that no row names',
     why: 'its ballot is the only one that the next candidate sees, and points at nobody',
     setting: {
