@@ -3,7 +3,7 @@ import { writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
-function untilWord(stage: Stage): void {
+export function untilWord(stage: Stage): void {
   const session = [...stage.server('w1').sessions].find(({ owner }) => owner === 'n1');
   stage.until('n1 says something on w1', () => (session?.idleSince ?? 0) > stage.now - 1.5);
 }

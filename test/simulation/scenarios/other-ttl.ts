@@ -1,5 +1,6 @@
 /** Sync off: the master's lease_ttl is longer than the candidate's, as while people change it (I21). */
 import { writesOn } from './circumstances.js';
+import { untilWord } from './last-looks.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -8,12 +9,6 @@ function setTtl(stage: Stage, name: string, leaseTtlMs: number): void {
   host.settings = { ...host.settings, leaseTtlMs };
   host.worker?.changeSettings({ ...host.settings, name });
   stage.run(20_000);
-}
-
-function untilWord(stage: Stage): void {
-  const session = [...stage.server('w1').sessions].find(({ owner }) => owner === 'n1');
-  stage.until('n1 says something on w1', () => (session?.idleSince ?? 0) > stage.now - 1.5);
-  stage.run(5);
 }
 
 const byOwnTtl: Without = {
@@ -30,9 +25,12 @@ export const otherTtl: readonly Scenario[] = [
     play(stage) {
       setTtl(stage, 'n2', 2000);
       untilWord(stage);
+      stage.run(5);
       stage.cut('n1', 'n2');
       untilWord(stage);
+      stage.run(5);
       untilWord(stage);
+      stage.run(5);
       stage.cut('n1', 'w1');
       stage.endSessionOn('w1', 'n1');
       writesOn(stage, ['n1', 'n2'], 25_000);
@@ -46,6 +44,7 @@ export const otherTtl: readonly Scenario[] = [
     play(stage) {
       setTtl(stage, 'n2', 5000);
       untilWord(stage);
+      stage.run(5);
       stage.cut('n1', 'n2');
       stage.host('n1').stallWorker();
       stage.run(7000);
