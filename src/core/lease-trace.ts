@@ -28,6 +28,7 @@ export function noteWorkers(k: Keeper, link: Link, now: Observation, askedAt: nu
   const before = link.obs;
   if (isLongAgo(k, link) || wasSetForward(k, link, now)) link.missedUntil = k.now;
   if (now.ballot !== before?.ballot) link.ballotAt = k.now;
+  if (now.leaseTtlMs !== before?.leaseTtlMs) link.leaseTtlAt = k.now;
   for (const { name, silentMs } of now.workers) seeWorker(k, name, askedAt - Math.max(0, silentMs));
   for (const { name } of before?.workers ?? [])
     if (!now.workers.some((worker) => worker.name === name)) seeWorker(k, name, k.now);
@@ -64,7 +65,7 @@ export function followTrace(k: Keeper, link: Link, askedAt: number): void {
   // each word since the last look has put `endsAt` off.
   // How long it was silent before a jump of that voter's clock nobody knows.
   const silentSince = Math.max(trace.saidAt, link.missedUntil);
-  if (k.now >= endsAt && trace.seenAt >= lastWordAt(k, silentSince)) return;
+  if (k.now >= endsAt && trace.seenAt >= lastWordAt(k, trace.saidAt, silentSince)) return;
   k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);
 }
 
@@ -98,11 +99,14 @@ function followNewMaster(k: Keeper, master: string | null): void {
  * A worker that has said nothing for lease_ttl - margin takes its vote for lost, and never says anything in that session again. The
  * voter's clock tells that, and may have been set forward by half a margin unnoticed (`wasSetForward`). It is the lease_ttl of the
  * master that counts: it may be longer than the one here, as while people change it. T is longer than any.
+ * A vote keeps the lease_ttl of before until its next renewal: what is shown holds only for words since then.
  */
-function lastWordAt({ settings, links, registry }: Keeper, saidAt: number): number {
-  const shownMs = links.get(registry?.master ?? '')?.obs?.leaseTtlMs ?? failoverTimeMs(settings);
+function lastWordAt({ settings, links, registry }: Keeper, saidAt: number, silentSince = saidAt): number {
+  const master = links.get(registry?.master ?? '');
+  const isInForce = master !== undefined && saidAt > master.leaseTtlAt;
+  const shownMs = (isInForce ? master.obs?.leaseTtlMs : undefined) ?? failoverTimeMs(settings);
   const leaseTtlMs = Math.max(settings.leaseTtlMs, shownMs);
-  return saidAt + leaseTtlMs - leaseMarginMs(settings) / 2;
+  return silentSince + leaseTtlMs - leaseMarginMs(settings) / 2;
 }
 
 /**

@@ -27,6 +27,7 @@ export function newLink(voter: string, now: number): Link {
     lastHeldAt: Number.NEGATIVE_INFINITY,
     foughtFor: 0,
     ballotAt: Number.NEGATIVE_INFINITY,
+    leaseTtlAt: Number.NEGATIVE_INFINITY,
     refusedAt: Number.NEGATIVE_INFINITY,
     obs: null,
     obsAt: Number.NEGATIVE_INFINITY,

@@ -66,6 +66,8 @@ export interface Link {
   foughtFor: number;
   /** When the ballot that it shows was first seen there. */
   ballotAt: number;
+  /** When a look first showed the lease_ttl that its worker has now. */
+  leaseTtlAt: number;
   /** The last try was refused, and when. */
   refusedAt: number;
   obs: Observation | null;

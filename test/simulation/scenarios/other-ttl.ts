@@ -4,11 +4,11 @@ import { untilWord } from './last-looks.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
-function setTtl(stage: Stage, name: string, leaseTtlMs: number): void {
+function setTtl(stage: Stage, name: string, leaseTtlMs: number, thenMs = 20_000): void {
   const host = stage.host(name);
   host.settings = { ...host.settings, leaseTtlMs };
   host.worker?.changeSettings({ ...host.settings, name });
-  stage.run(20_000);
+  stage.run(thenMs);
 }
 
 const byOwnTtl: Without = {
@@ -55,5 +55,30 @@ export const otherTtl: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 25_000);
     },
     without: byOwnTtl,
+  },
+  {
+    name: 'I21 lease_ttl is lowered everywhere; the worker of the master stands still before its next renewal, renews, and is reset',
+    why: 'its server shows the shorter lease_ttl, and its vote has the longer one still',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      untilWord(stage);
+      stage.run(5);
+      for (const name of ['n1', 'n2']) setTtl(stage, name, 8000, 0);
+      stage.host('n2').hint();
+      stage.run(20);
+      stage.cut('n1', 'n2');
+      stage.host('n1').stallWorker();
+      stage.run(8400);
+      stage.host('n1').resumeWorker();
+      stage.run(20);
+      stage.cut('n1', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      writesOn(stage, ['n1', 'n2'], 25_000);
+    },
+    without: {
+      rule: 'the lease_ttl that the master shows holds only for words since it shows',
+      replacements: one('core/lease-trace.js', ' && saidAt > master.leaseTtlAt', ''),
+      shows: /^S1: /,
+    },
   },
 ];

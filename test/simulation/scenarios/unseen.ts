@@ -5,7 +5,7 @@ import { one, type Scenario } from './scenario.js';
 import { stopsStreaming } from './streams.js';
 
 /** A session that is gone after lease_ttl passes for one that ended by its silence. */
-const anyEnd = one('core/lease-trace.js', '&& trace.seenAt >= lastWordAt(k, silentSince)', '');
+const anyEnd = one('core/lease-trace.js', '&& trace.seenAt >= lastWordAt(k, trace.saidAt, silentSince)', '');
 
 /** What was said on a voter while a worker could not look there counts as not said. */
 export const silenceIsSilence = [
