@@ -30,8 +30,14 @@ export function noteWorkers(k: Keeper, link: Link, now: Observation, askedAt: nu
   if (now.ballot !== before?.ballot) link.ballotAt = k.now;
   if (now.leaseTtlMs !== before?.leaseTtlMs) link.leaseTtlAt = k.now;
   for (const { name, silentMs } of now.workers) seeWorker(k, name, askedAt - Math.max(0, silentMs));
-  for (const { name } of before?.workers ?? [])
-    if (!now.workers.some((worker) => worker.name === name)) seeWorker(k, name, k.now);
+  if (before === null) return;
+  // Also where one is left that this worker has left behind.
+  for (const { name } of before.workers)
+    if (sessionsOf(now, name) < sessionsOf(before, name)) seeWorker(k, name, k.now);
+}
+
+function sessionsOf({ workers }: Observation, shown: string): number {
+  return workers.filter(({ name }) => name === shown).length;
 }
 
 /** Its clock, by which it tells all ages, has jumped since the last look: what was said in between looks older than it is. */

@@ -1,7 +1,7 @@
 /** Sync off: sessions without the lock that do not mean that their worker has let go: it has lost them, or has had the vote again since (I21). */
 import type { ReasonCode } from '../../../src/core/reasons.js';
 import type { Cluster } from '../cluster.js';
-import { takesNobody, writesOn } from './circumstances.js';
+import { crashesForGood, leaveSession, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { takesNoStandby } from './streams.js';
@@ -145,6 +145,40 @@ export const leftSessions: readonly Scenario[] = [
     without: {
       rule: 'a vote that is given back is no resignation, and one that is gone from here counts no more',
       replacements: [...one('core/votes/lease.js', 'resigns: k.resigns', 'resigns: true'), ...remembersLetGo],
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 a promoted node whose row gets to nobody renews its votes, and those sessions are reset beside ones that it left behind',
+    why: 'its worker has a session there still, and the last word that was seen is a renewal too old',
+    setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'], settings: { leaseTtlMs: 13_000 } },
+    play(stage) {
+      const voters = ['n4', 'n5'];
+      stage.run(20_000);
+      for (const name of voters) leaveSession(stage, name, 'n2');
+      crashesForGood(stage, 'n1');
+      stage.at('n2', 'promoted', () => {
+        stage.cut('n2', 'n3');
+        endHolder(stage, 'n3');
+        for (const name of voters) if (stage.server(name).recovery.receiver !== null) stage.stallStream(name);
+      });
+      stage.untilDecision('n2', 'promoted');
+      stage.run(1000);
+      const since = stage.now;
+      const isRenewed = (name: string) =>
+        [...stage.server(name).locks.values()].some(({ idleSince }) => idleSince > since);
+      stage.until('n2 renews its votes', () => voters.every(isRenewed), 5000);
+      stage.run(20);
+      stage.isolate('n2');
+      stage.host('n2').killWorker();
+      for (const name of voters) endHolder(stage, name);
+      for (const name of others) stage.resetStream(name);
+      writesOn(stage, ['n2', 'n3'], 30_000);
+      stage.server('n1').startFails = false;
+    },
+    without: {
+      rule: 'a session of a rival that is missed was used until then, also where it has another one there',
+      replacements: one('core/lease-trace.js', '< sessionsOf(before, name)', '=== 0'),
       shows: /^S1: /,
     },
   },
