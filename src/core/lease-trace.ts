@@ -31,13 +31,15 @@ export function noteWorkers(k: Keeper, link: Link, now: Observation, askedAt: nu
   if (now.leaseTtlMs !== before?.leaseTtlMs) link.leaseTtlAt = k.now;
   for (const { name, silentMs } of now.workers) seeWorker(k, name, askedAt - Math.max(0, silentMs));
   if (before === null) return;
-  // Also where one is left that this worker has left behind.
+  // Counted: one that its worker has left behind may stay, and hide the end of the one that was in use.
   for (const { name } of before.workers)
     if (sessionsOf(now, name) < sessionsOf(before, name)) seeWorker(k, name, k.now);
 }
 
 function sessionsOf({ workers }: Observation, shown: string): number {
-  return workers.filter(({ name }) => name === shown).length;
+  let count = 0;
+  for (const { name } of workers) if (name === shown) count += 1;
+  return count;
 }
 
 /** Its clock, by which it tells all ages, has jumped since the last look: what was said in between looks older than it is. */
