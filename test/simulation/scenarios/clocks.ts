@@ -1,5 +1,6 @@
 /** Wall clocks that jump: each server tells by its own how long ago something was said there (I2, I21). */
 import { crashesForGood, resetVotes, writesOn } from './circumstances.js';
+import { renewsAndIsReset } from './last-looks.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -79,11 +80,7 @@ export const clocks: readonly Scenario[] = [
       n1.stallWorker();
       stage.server('w1').clock.jump(2000);
       stage.run(7800);
-      n1.resumeWorker();
-      stage.run(20);
-      stage.cut('n1', 'w1');
-      stage.endSessionOn('w1', 'n1');
-      writesOn(stage, ['n1', 'n2'], 25_000);
+      renewsAndIsReset(stage);
     },
     without: {
       rule: 'a silence counts from the jump of the clock that tells it',
@@ -106,11 +103,7 @@ export const clocks: readonly Scenario[] = [
       n1.stallWorker();
       stage.server('w1').clock.jump(200);
       stage.run(9380);
-      n1.resumeWorker();
-      stage.run(20);
-      stage.cut('n1', 'w1');
-      stage.endSessionOn('w1', 'n1');
-      writesOn(stage, ['n1', 'n2'], 25_000);
+      renewsAndIsReset(stage);
     },
     without: {
       rule: 'the last look leaves room for a jump that is not noticed',

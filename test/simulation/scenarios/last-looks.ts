@@ -8,6 +8,20 @@ export function untilWord(stage: Stage): void {
   stage.until('n1 says something on w1', () => (session?.idleSince ?? 0) > stage.now - 1.5);
 }
 
+/** n1 hears nothing of that, and believes in the vote. */
+export function isResetOnWitness(stage: Stage): void {
+  stage.cut('n1', 'w1');
+  stage.endSessionOn('w1', 'n1');
+  writesOn(stage, ['n1', 'n2'], 25_000);
+}
+
+/** The worker of n1 has stood still until now. */
+export function renewsAndIsReset(stage: Stage, socketsFirst = false): void {
+  stage.host('n1').resumeWorker(socketsFirst);
+  stage.run(20);
+  isResetOnWitness(stage);
+}
+
 export const lastLooks: readonly Scenario[] = [
   {
     name: 'I21 a late renewal of the master gets through while the candidate asks for that vote, and its session is reset',
@@ -61,11 +75,7 @@ export const lastLooks: readonly Scenario[] = [
       stage.run(680);
       stage.heal('n1', 'w1');
       stage.run(20);
-      stage.host('n1').resumeWorker(true);
-      stage.run(20);
-      stage.cut('n1', 'w1');
-      stage.endSessionOn('w1', 'n1');
-      writesOn(stage, ['n1', 'n2'], 20_000);
+      renewsAndIsReset(stage, true);
     },
     without: {
       rule: 'no answer brings back a vote that has run out',

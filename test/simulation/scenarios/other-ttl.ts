@@ -1,6 +1,4 @@
-/** Sync off: the master's lease_ttl is longer than the candidate's, as while people change it (I21). */
-import { writesOn } from './circumstances.js';
-import { untilWord } from './last-looks.js';
+import { isResetOnWitness, renewsAndIsReset, untilWord } from './last-looks.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -31,9 +29,7 @@ export const otherTtl: readonly Scenario[] = [
       stage.run(5);
       untilWord(stage);
       stage.run(5);
-      stage.cut('n1', 'w1');
-      stage.endSessionOn('w1', 'n1');
-      writesOn(stage, ['n1', 'n2'], 25_000);
+      isResetOnWitness(stage);
     },
     without: byOwnTtl,
   },
@@ -48,11 +44,7 @@ export const otherTtl: readonly Scenario[] = [
       stage.cut('n1', 'n2');
       stage.host('n1').stallWorker();
       stage.run(7000);
-      stage.host('n1').resumeWorker();
-      stage.run(20);
-      stage.cut('n1', 'w1');
-      stage.endSessionOn('w1', 'n1');
-      writesOn(stage, ['n1', 'n2'], 25_000);
+      renewsAndIsReset(stage);
     },
     without: byOwnTtl,
   },
@@ -69,11 +61,7 @@ export const otherTtl: readonly Scenario[] = [
       stage.cut('n1', 'n2');
       stage.host('n1').stallWorker();
       stage.run(8400);
-      stage.host('n1').resumeWorker();
-      stage.run(20);
-      stage.cut('n1', 'w1');
-      stage.endSessionOn('w1', 'n1');
-      writesOn(stage, ['n1', 'n2'], 25_000);
+      renewsAndIsReset(stage);
     },
     without: {
       rule: 'the lease_ttl that the master shows holds only for words since it shows',
