@@ -10,6 +10,7 @@ import { until } from '../../src/testbed/until.js';
 import { byHand } from '../support/by-hand.js';
 import { pgkeeper } from '../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../support/failover-cluster.js';
+import { killGuards } from '../support/guards.js';
 
 interface Lags {
   readonly name: string;
@@ -171,6 +172,8 @@ describe('lags and history', { concurrency: false }, () => {
     master.worker.killNow();
     master.server.kill();
     await master.worker.kill();
+    // Its time may come just when that server is started again.
+    killGuards(master);
     await delay(2500);
     const on = ['-d', standby.server.conninfo()];
     const status = await pgkeeper(['status', ...on]);

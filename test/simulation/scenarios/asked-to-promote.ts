@@ -120,7 +120,7 @@ export const askedToPromote: readonly Scenario[] = [
     why: 'it would stand the guard down, which alone ends that server in time',
     setting: { nodes: 3, names: '' },
     play(stage) {
-      promotedLate(stage, 'n2', { lateMs: 14_000, againMs: 200, meanwhile: () => stage.isolate('n2') });
+      promotedLate(stage, 'n2', { lateMs: 15_000, againMs: 200, meanwhile: () => stage.isolate('n2') });
     },
     without: {
       rule: 'the guard of a standby that was asked to promote stays armed',
