@@ -192,11 +192,12 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
     return;
   }
   // And it stays so.
-  const epoch = watcher.established?.row.epoch;
+  // The first row may not be on a majority yet, where all faults came before the first lease.
+  const epoch = watcher.established?.row.epoch ?? cluster.writable[0]?.server.row?.epoch;
   world.runUntil(world.now + 30_000);
   const problem = problemOf(cluster);
   if (problem !== null) watcher.violate('L1', `did not stay whole: ${problem}: ${describe(cluster)}`);
-  if (watcher.established?.row.epoch !== epoch)
+  if ((watcher.established?.row.epoch ?? epoch) !== epoch)
     watcher.violate('L2', `epoch ${epoch} ended without a cause: ${describe(cluster)}`);
   const master = cluster.writable[0];
   if (master !== undefined) watcher.atEnd(master.server);
