@@ -1,3 +1,4 @@
+/** Sync off: the master's lease_ttl is longer than the candidate's, as while people change it (I21). */
 import { isResetOnWitness, renewsAndIsReset, untilWord } from './last-looks.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
