@@ -1,7 +1,7 @@
 // Runs a program of this project in the place of the script that prepared it: signals and the exit code go through.
 import { spawn } from 'node:child_process';
 
-/** By the channel the program notices the end of this process, however it comes. */
+/** By the channel a program can notice the end of this process, however it comes; the demo does. */
 export function runProgram(path, args) {
   const child = spawn(process.execPath, [path, ...args], { stdio: ['inherit', 'inherit', 'inherit', 'ipc'] });
   // Ctrl-C reaches the child by itself; this process waits for its end.

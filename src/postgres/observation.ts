@@ -181,6 +181,7 @@ function replicationOf(rows: ObservationRow['replication']): readonly Replicatio
 }
 
 export function observationOf(row: ObservationRow): Observation {
+  const shown = shownSettingsOf(row.worker_shows);
   const position = parseLsn(row.position ?? '0/0');
   const receivedAlone = row.received === null ? position : parseLsn(row.received);
   const receiver = row.wal_receiver;
@@ -213,8 +214,8 @@ export function observationOf(row: ObservationRow): Observation {
     fenced: row.fenced,
     startedAt: Number(row.started_at),
     birthAgeMs: row.birth_age_ms === null ? 0 : Number(row.birth_age_ms),
-    priority: shownSettingsOf(row.worker_shows)?.priority ?? Number(row.priority || 100),
-    leaseTtlMs: shownSettingsOf(row.worker_shows)?.leaseTtlMs,
+    priority: shown?.priority ?? Number(row.priority || 100),
+    leaseTtlMs: shown?.leaseTtlMs,
     replication: replicationOf(row.replication),
     workers: row.workers ?? [],
     overruled: row.overruled,

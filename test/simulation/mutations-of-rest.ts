@@ -44,11 +44,7 @@ export const mutationsOfRest: readonly Mutation[] = [
   {
     name: 'a lock that is free was given up by its holder',
     schedule: 'A12',
-    replacements: one(
-      'core/votes/lease.js',
-      'linkOf(k, voter.name)?.vote?.resigned.includes(name) === true',
-      'linkOf(k, voter.name)?.vote != null',
-    ),
+    replacements: one('core/votes/lease.js', 'vote?.resigned.includes(name) === true', 'vote != null'),
     unguarded: true,
     play: 'A12 the voters end',
     caughtBy: ['S1'],

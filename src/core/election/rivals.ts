@@ -12,7 +12,7 @@ import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
-import { hasResigned, heldVoters, missedUntil, otherLeasesEndAt } from '../votes/lease.js';
+import { hasResigned, heldLinks, heldVoters, missedUntil, otherLeasesEndAt } from '../votes/lease.js';
 import { followsNobody, isPointedAt } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
@@ -73,9 +73,9 @@ export function meetsLateBallot(k: Keeper, e: Election): boolean {
 /** Held voters that show a ballot above every row that is not this worker's own: somebody fought for that epoch. */
 function foughtOver(k: Keeper): readonly Link[] {
   const epoch = k.registry?.epoch ?? 0;
-  return heldVoters(k)
-    .flatMap(({ name }) => linkOf(k, name) ?? [])
-    .filter(({ obs, foughtFor }) => obs !== null && obs.ballot > epoch && obs.ballot !== foughtFor);
+  return heldLinks(k).filter(
+    ({ obs, foughtFor }) => obs !== null && obs.ballot > epoch && obs.ballot !== foughtFor,
+  );
 }
 
 /** Else the row that switched sync on may have been on no majority, and whoever wrote that ballot was promoted without the hold (`willSync`). */

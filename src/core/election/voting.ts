@@ -9,6 +9,7 @@ import { due, note, randomBetween, type Turn } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
 import {
   hasResigned,
+  heldLinks,
   heldVoters,
   isForced,
   isNewlyHeld,
@@ -117,9 +118,7 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
 function awaitsLastLooks(k: Keeper, e: Election): boolean {
   const endsAt = leaseEndsAt(k, e);
   if (!Number.isFinite(endsAt) || k.now < endsAt) return false;
-  return heldVoters(k)
-    .flatMap(({ name }) => linkOf(k, name) ?? [])
-    .some(isNewlyHeld);
+  return heldLinks(k).some(isNewlyHeld);
 }
 
 /**

@@ -8,7 +8,7 @@ import { note, type Turn } from '../turn.js';
 import type { Observation } from '../types.js';
 import { toldOrigins } from '../votes/ballot.js';
 import { neededVotes, releaseVotes } from '../votes/lease.js';
-import { isRegistered } from './starting.js';
+import { isGone, isRegistered } from './starting.js';
 
 /** Who has not replayed that the registry is gone can be elected: until a majority has, a master goes on under its lease, and is fenced without. */
 function mayOthersElect(k: Keeper): boolean {
@@ -81,8 +81,8 @@ function isRemovalOnMajority(k: Keeper): boolean {
 
 /** The same for a standby that goes down after its worker has let go, and has not got that row itself. */
 function isLostTooSoon(k: Keeper): boolean {
-  const { obs, session, failure } = ownLink(k);
-  if (k.role.kind !== 'idle' || session !== 'none' || failure === null || failure === 'speaks') return false;
+  if (k.role.kind !== 'idle' || !isGone(ownLink(k))) return false;
+  const { obs } = ownLink(k);
   return obs?.inRecovery === true && everybody(obs.registry).has(k.settings.name) && !isRemovalOnMajority(k);
 }
 

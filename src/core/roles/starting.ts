@@ -15,10 +15,14 @@ export function isRegistered(k: Keeper): boolean {
   return voterNamed(k, k.settings.name) !== undefined;
 }
 
+/** Its session has failed, and not by a refusal of a server that runs. */
+export function isGone({ session, failure }: Link): boolean {
+  return session === 'none' && failure !== null && failure !== 'speaks';
+}
+
 export function decideStarting(k: Keeper, turn: Turn): void {
   const own = ownLink(k);
-  if (own.session === 'none' && own.failure !== null && own.failure !== 'speaks')
-    return enterDown(k, turn, k.role.kind === 'starting' && k.role.wasMaster === true);
+  if (isGone(own)) return enterDown(k, turn, k.role.kind === 'starting' && k.role.wasMaster === true);
   if (own.session !== 'open') return awaitOwnSession(k, turn, own);
   observe(k, turn, own, Math.min(1000, heartbeatMs(k)));
   if (own.obs === null || !Number.isFinite(own.obsAt)) return;

@@ -51,6 +51,11 @@ export function heldVoters(k: Keeper): readonly Voter[] {
   });
 }
 
+/** The sessions on which those votes are held. */
+export function heldLinks(k: Keeper): readonly Link[] {
+  return heldVoters(k).flatMap(({ name }) => linkOf(k, name) ?? []);
+}
+
 /**
  * Until when others may have renewed votes, which are held here now, without a trace that this worker could see: it was frozen, or
  * cut off from their voters. What it did not hear then is no silence.
@@ -151,8 +156,7 @@ export function hasResigned(k: Keeper, name: string): boolean {
 
 /** On how many of the voters whose votes are held here. */
 export function resignationsOf(k: Keeper, name: string): number {
-  return heldVoters(k).filter((voter) => linkOf(k, voter.name)?.vote?.resigned.includes(name) === true)
-    .length;
+  return heldLinks(k).filter(({ vote }) => vote?.resigned.includes(name) === true).length;
 }
 
 /**
@@ -160,7 +164,7 @@ export function resignationsOf(k: Keeper, name: string): number {
  * may be longer than the one here, as while people change it; T is longer than any.
  */
 export function otherLeasesEndAt(k: Keeper): number {
-  const grants = heldVoters(k).map(({ name }) => linkOf(k, name)?.vote?.grantedAt ?? k.now);
+  const grants = heldLinks(k).map(({ vote }) => vote?.grantedAt ?? k.now);
   return Math.max(...grants) + failoverTimeMs(k.settings);
 }
 

@@ -119,7 +119,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'late-words': lateWords,
   'second-claims': secondClaims,
   resignations,
-  lastLooks,
+  'last-looks': lastLooks,
   namesakes,
   unresigned,
   'former-namesakes': formerNamesakes,

@@ -61,6 +61,14 @@ export function removalIsOnItsWay(stage: Stage, followers = others): () => void 
   return () => Reflect.deleteProperty(n1, 'accept');
 }
 
+/** The same, until just after the request to promote. */
+export function isPromotedWithItsRemoval(stage: Stage, followers = others): () => void {
+  const letsIn = removalIsOnItsWay(stage, followers);
+  stage.untilDecision('n2', 'promoting');
+  stage.run(3);
+  return letsIn;
+}
+
 const withFencing = { nodes: 5, names: '', neverMaster: others, settings: { fencingCommand: true } };
 
 const mustEnd: Without = {
@@ -138,9 +146,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
-      const letsIn = removalIsOnItsWay(stage);
-      stage.untilDecision('n2', 'promoting');
-      stage.run(3);
+      const letsIn = isPromotedWithItsRemoval(stage);
       stage.host('n2').killWorker();
       stage.run(5);
       letsIn();
@@ -240,9 +246,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     play(stage) {
       const n2 = stage.host('n2');
       removedUnseen(stage);
-      const letsIn = removalIsOnItsWay(stage);
-      stage.untilDecision('n2', 'promoting');
-      stage.run(3);
+      const letsIn = isPromotedWithItsRemoval(stage);
       killWorkerAndGuard(n2);
       stage.isolate('n2');
       stage.run(200);
@@ -262,9 +266,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
-      const letsIn = removalIsOnItsWay(stage);
-      stage.untilDecision('n2', 'promoting');
-      stage.run(3);
+      const letsIn = isPromotedWithItsRemoval(stage);
       stage.host('n2').killWorker();
       for (const name of others) pausesReplay(stage.server(name))();
       stage.until('all have the promotion', () =>

@@ -1,7 +1,7 @@
 /** What the promise in a server's files does not tell of a node that no row names (I22). */
 import { markFenced } from '../own-server-model.js';
 import { mustServe, waitsToPromote, writesOn } from './circumstances.js';
-import { removalIsOnItsWay, removedUnseen } from './removed-meanwhile.js';
+import { isPromotedWithItsRemoval, removalIsOnItsWay, removedUnseen } from './removed-meanwhile.js';
 import { revoke } from './rights.js';
 import { one, type Scenario } from './scenario.js';
 import { pausesReplay, takesNoStandby } from './streams.js';
@@ -14,9 +14,7 @@ export const removedUnproven: readonly Scenario[] = [
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
       removedUnseen(stage);
-      const letsIn = removalIsOnItsWay(stage);
-      stage.untilDecision('n2', 'promoting');
-      stage.run(3);
+      const letsIn = isPromotedWithItsRemoval(stage);
       stage.host('n2').killWorker();
       stage.until('n2 has left recovery', () => stage.server('n2').writable);
       stage.run(100);
@@ -53,9 +51,7 @@ export const removedUnproven: readonly Scenario[] = [
       n3.crash('ended by its guard');
       markFenced(n3, null);
       stage.host('n3').startWorker();
-      const letsIn = removalIsOnItsWay(stage, ['n3']);
-      stage.untilDecision('n2', 'promoting');
-      stage.run(3);
+      const letsIn = isPromotedWithItsRemoval(stage, ['n3']);
       stage.host('n2').killWorker();
       pausesReplay(n3)();
       stage.until('n3 has the promotion', () => n3.branch.tli === 2);
