@@ -2,7 +2,7 @@
  * What the worker needs from the world: small interfaces, each answered by events. Adapters in postgres/ and process/
  * implement them; a simulation can too. No implementation here.
  */
-import type { Command, Effect, RejoinMode } from './core/effects.js';
+import type { Command, Effect, Heed, RejoinMode } from './core/effects.js';
 import type { KeeperEvent } from './core/events.js';
 import type { GuardOrder } from './core/guard-deadline.js';
 import type { ReasonRecord } from './core/reasons.js';
@@ -28,7 +28,7 @@ export type SessionRequest = Omit<Extract<Effect, { kind: 'open' }>, 'kind'>;
 export interface VoterSessions {
   open(request: SessionRequest): void;
   close(voter: string): void;
-  command(voter: string, id: number, command: Command, deadlineMs: number): void;
+  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void;
   /** Shown as application_name of every session. */
   setState(state: string): void;
   end(): Promise<void>;

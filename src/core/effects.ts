@@ -18,8 +18,11 @@ export type Command =
   | { readonly kind: 'renew' }
   /** `nodes`: whose resignations are asked for. With the vote the own one is gone. */
   | { readonly kind: 'try-vote'; readonly nodes: readonly string[] }
-  /** `resigns`: the session has this worker's resignation before the vote is free (votes/resignation.ts); else it has none afterwards. */
-  | { readonly kind: 'release'; readonly resigns: boolean }
+  /**
+   * What the session has before the vote is free, and nothing else afterwards: this worker's resignation (votes/resignation.ts), and its notice to
+   * that node (votes/notice.ts).
+   */
+  | { readonly kind: 'release'; readonly resigns: boolean; readonly noticeTo: string | null }
   /**
    * Point that standby at a server by primary_conninfo, with a short wal_retrieve_retry_interval. A primary_slot_name that is
    * not among that server's `slots` would keep it from streaming, and is taken away.
@@ -83,6 +86,9 @@ export type Command =
   | { readonly kind: 'end-pause' }
   | { readonly kind: 'report'; readonly events: readonly ReasonRecord[]; readonly state: string };
 
+/** Whether a command ends with a look for notices to this worker, and whether the sessions that have one are ended first (votes/renewal.ts). */
+export type Heed = 'no' | 'ask' | 'end';
+
 export type RequestState = 'running' | 'handing-over' | 'done' | 'failed' | 'refused' | 'timed-out';
 
 /** The synchronous part of the registry row. */
@@ -118,6 +124,7 @@ export type Effect =
       readonly voter: string;
       readonly id: number;
       readonly command: Command;
+      readonly heed: Heed;
       readonly deadlineMs: number;
     }
   | {

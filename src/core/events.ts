@@ -14,7 +14,7 @@ export type Answer =
       /** Nodes whose workers have their resignation on that voter. */
       readonly resigned: readonly string[];
     }
-  | { readonly kind: 'released' }
+  | { readonly kind: 'released'; readonly hasNotice: boolean }
   | { readonly kind: 'done' }
   /** Somebody holds a lock that this command can wait for; nothing was written. */
   | { readonly kind: 'busy'; readonly detail?: string }
@@ -54,7 +54,14 @@ export type KeeperEvent =
       readonly failure: LinkFailure;
       readonly detail: string;
     }
-  | { readonly kind: 'answer'; readonly voter: string; readonly id: number; readonly answer: Answer }
+  | {
+      readonly kind: 'answer';
+      readonly voter: string;
+      readonly id: number;
+      readonly answer: Answer;
+      /** Another worker has a notice to this one there. Missing where that was not looked for, as after a try that was refused. */
+      readonly underNotice?: boolean | undefined;
+    }
   /** A peer said whether it sees the master; null = no answer. */
   | {
       readonly kind: 'indirect-answer';

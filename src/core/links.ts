@@ -5,7 +5,7 @@
 import type { Awaited } from './effects.js';
 import type { KeeperEvent } from './events.js';
 import { foreignReason, isForeignOn, witnessKeyOf } from './foreign-server.js';
-import { adopt, followTrace, hasRunOut, noteWorkers, renewed } from './lease-trace.js';
+import { adopt, followTrace } from './lease-trace.js';
 import { newLink } from './new-keeper.js';
 import { isRowless } from './ranking.js';
 import type { Arrived, Keeper, Link } from './state.js';
@@ -18,6 +18,7 @@ import {
   type Registry,
   type Voter,
 } from './types.js';
+import { ingestRenewal } from './votes/renewal.js';
 
 export function linkOf(k: Keeper, name: string): Link | undefined {
   return k.links.get(name);
@@ -170,7 +171,7 @@ export function seenSince(link: Link, since: number): boolean {
   return link.session === 'open' && link.obs !== null && link.obsAt >= since;
 }
 
-/** Interval of looks such that an answered look is never older than keepalive_time, and none misses a lease (lease-trace.ts). */
+/** Interval of looks such that an answered look is never older than keepalive_time, and a notice is not late (votes/notice.ts). */
 export function heartbeatMs({ settings }: Keeper): number {
   const { keepaliveTimeMs: timeMs, leaseTtlMs } = settings;
   return Math.min(leaseTtlMs * 0.4, Math.max(timeMs - pollDeadlineMs(settings), timeMs / 2));
@@ -245,6 +246,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.session = 'open';
     link.openedAt = k.now;
     link.resigned = false;
+    link.notice = null;
     link.failure = null;
     link.startingSince = null;
     link.obsAt = Number.NEGATIVE_INFINITY;
@@ -260,8 +262,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   const { command, sentAt } = link.busy;
   link.busy = null;
   signOfLife(link, sentAt);
-  // Any answered statement on the session restarts idle_session_timeout on the voter: it renews.
-  if (link.vote !== null && !hasRunOut(k, link.vote)) renewed(link.vote, sentAt, k.settings.leaseTtlMs);
+  ingestRenewal(k, link, sentAt, event.underNotice);
   if (event.answer.kind === 'observed') {
     const { observation } = event.answer;
     const voter = voterNamed(k, link.voter);
@@ -270,14 +271,14 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
       return null;
     }
     link.saidForeign = null;
-    noteWorkers(k, link, observation, sentAt);
     link.obs = observation;
     // Gone from there, or maybe while this worker could not look: whoever fights for that epoch from now on is another one.
-    if (observation.ballot !== link.foughtFor || link.missedUntil === k.now) link.foughtFor = 0;
+    const isAfterGap = k.now - link.obsDoneAt > 0.6 * k.settings.leaseTtlMs;
+    if (observation.ballot !== link.foughtFor || isAfterGap) link.foughtFor = 0;
     link.obsAt = sentAt;
     link.obsDoneAt = k.now;
-    followTrace(k, link, sentAt);
     if (observation.registry !== null) adopt(k, observation.registry);
+    followTrace(k, link, observation);
     const known = k.registry;
     if (
       known !== null &&

@@ -40,7 +40,7 @@ export const reasons = {
   'election-left-behind':
     'not promoted: witness {witness} keeps row {theirs} of the registry, this node has {ours}: the master had gone on without it; waiting for {awaited}',
   'election-outwaits':
-    'the worker of {master} says that its server is down, but reaches no majority: keeping the votes for {waitMs} ms, until no lease of it can be left',
+    '{master} may not know yet that it has lost its votes: keeping them for {waitMs} ms, until no lease of it can be left',
   'election-rivals':
     'another epoch was fought for: {rivals} may have been promoted; waiting {waitMs} ms for the end of its lease',
   'fencing-command-failed': 'fencing_command failed ({detail}); not promoting',
@@ -58,6 +58,8 @@ export const reasons = {
   'lease-lapsed': 'lease lapsed: {held} of {voters} votes good, {needed} needed; {what}',
   'claim-failed': 'this server is writable but may not be: {why}; fencing it',
   'newer-master': '{master} is master of epoch {epoch}',
+  'under-notice':
+    'another node has found this worker silent on {voter}, and is waiting for the end of its lease; that vote counts again when it has seen this worker back',
   outvoted:
     '{voter} took part in an election for epoch {ballot} while its vote was lost, and its winner may be master',
   'rejoin-waits':

@@ -19,13 +19,22 @@ import type { CoreSettings, LinkFailure, Observation, Registry } from './types.j
 
 /** A held vote; good until renewedAt + lease_ttl - margin. */
 export interface Vote {
-  /** When the last answered renewal was sent (the holder's clock). */
+  /** When the last command was sent that found no notice (the holder's clock). */
   renewedAt: number;
   /** lease_ttl as the voter has it for this vote; the present one, once renewed, where that is shorter: others count on that. */
   ttlMs: number;
   readonly grantedAt: number;
   /** Nodes whose resignation stood on that voter when it was granted. */
   readonly resigned: readonly string[];
+}
+
+/** A notice of this worker on one voter (votes/notice.ts). While it holds the vote there, that stands in the place of the lock. */
+export interface Notice {
+  readonly to: string;
+  /** When it was first known to stand; null = it is on its way. */
+  givenAt: number | null;
+  /** The last word of that node's worker there, as the first look since has shown it; null = none has. */
+  lastWordAt: number | null;
 }
 
 /** This worker's one kept session to one voter. */
@@ -60,23 +69,21 @@ export interface Link {
   releasing: boolean;
   /** The present session has this worker's resignation, or is about to. */
   resigned: boolean;
+  /** Of the present session. */
+  notice: Notice | null;
+  /** Since when this worker finds a notice to itself there. */
+  underNoticeSince: number | null;
   /** When a vote held before was last renewed, kept after its loss: the fresh-birth exception asks for it. */
   lastHeldAt: number;
   /** The ballot that this worker wrote there last, as the answer says; 0 = none. */
   foughtFor: number;
-  /** When the ballot that it shows was first seen there. */
-  ballotAt: number;
-  /** When a look first showed the lease_ttl that its worker has now. */
-  leaseTtlAt: number;
   /** The last try was refused, and when. */
   refusedAt: number;
   obs: Observation | null;
   /** When the observation in `obs` was asked for, and when it arrived. */
   obsAt: number;
   obsDoneAt: number;
-  /** Until then this worker did not see who says what to that voter: no look for long before. */
-  missedUntil: number;
-  /** The master's worker as last seen there, when it last said something to it, and when that look was asked for. */
+  /** When the master's worker last said something there (-Infinity = it has no session), and when the look that tells so was asked for. */
   trace: { readonly master: string; readonly saidAt: number; readonly seenAt: number } | null;
   /** The run (`startedAt`) of the right server that was seen last; what was told of another one in its place, told again when that changes. */
   recognised: number | null;
@@ -217,14 +224,8 @@ export interface Keeper {
   seenMasterAt: number;
   /** When another node last said, or a WAL receiver or the master's session on a voter showed, that the master is at work. */
   seenByPeerAt: number;
-  /** When this worker next wanted to be woken, as its last step asked. */
-  wakeAt: number;
-  /** When it last came to itself after being late by more than a margin (a frozen host): what it had not heard until then says nothing. */
-  lateAt: number;
   /** Since when this standby streams from nobody with the interval of an election, under that primary_conninfo. */
   shortRetry: { readonly conninfo: string; readonly since: number } | null;
-  /** When each worker was last seen at work on any voter, by the name that its session shows (worker-names.ts). */
-  readonly workersSeenAt: Map<string, number>;
   nextId: number;
   random: number;
   listening: { readonly voter: string | null; readonly conninfo: string | null };

@@ -31,9 +31,9 @@ import { decideStandby, standbyState } from './roles/standby.js';
 import { decideStarting, isRegistered } from './roles/starting.js';
 import type { Arrived, Keeper, Link } from './state.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './turn.js';
-import { leaseMarginMs } from './types.js';
-import { finishReleases, ingestVote, renewVotes } from './votes/lease.js';
-import { tellResignation, trackResignation } from './votes/resignation.js';
+import { finishReleases, ingestVote, renewVotes, tellVoters } from './votes/lease.js';
+import { ingestNotice } from './votes/notice.js';
+import { trackResignation } from './votes/resignation.js';
 import { warnOfTwoNodes } from './votes/two-nodes.js';
 import { watchVoters } from './watch/looking.js';
 import { ingestHearing, ingestIndirectAnswer } from './watch/suspicion.js';
@@ -43,7 +43,6 @@ const roleChangesPerStep = 8;
 
 export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now < k.now) throw new Error('invariant: monotonic time went backwards');
-  if (now - k.wakeAt > leaseMarginMs(k.settings) / 2) k.lateAt = now;
   k.now = now;
   const turn = newTurn();
   ingest(k, turn, event);
@@ -58,11 +57,10 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   warnOfTwoNodes(k, turn);
   watchPools(k, turn);
   renewVotes(k, turn);
-  tellResignation(k, turn);
+  tellVoters(k, turn);
   report(k, turn);
   openLinks(k, turn);
   listen(k, turn);
-  k.wakeAt = turn.wakeAt;
   return turn;
 }
 
@@ -80,6 +78,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   notePools(k, turn, event);
   const arrived = ingestLink(k, turn, event);
   if (arrived !== null) {
+    ingestNotice(k, turn, arrived);
     ingestVote(k, turn, arrived);
     ingestOwnRow(k, arrived);
     ingestReport(k, arrived);

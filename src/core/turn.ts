@@ -6,6 +6,7 @@ import type { Command, Effect } from './effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from './reasons.js';
 import type { Keeper, Link } from './state.js';
 import { holdNames, leaseMarginMs, pollDeadlineMs } from './types.js';
+import { heedOf } from './votes/renewal.js';
 
 export interface Turn {
   readonly effects: Effect[];
@@ -127,6 +128,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
     voter: link.voter,
     id,
     command,
+    heed: heedOf(k, link, command),
     deadlineMs: slowCommands.has(command.kind)
       ? Math.min(changeDeadlineMs, Math.max(k.settings.leaseTtlMs / 2, pollDeadlineMs(k.settings)))
       : // A lock or a slow disk under the own server is no reason to drop its session and with it a vote.

@@ -25,9 +25,12 @@ export const usableSlot = `slot_type = 'physical' and not temporary and not ${lo
 /** The interval an election sets so that no startup process sleeps; seen again, it is the mark of our override. */
 export const shortRetryInterval = '11ms';
 
+/** Of pg_stat_activity a. Whoever may connect can go by a worker's name, and take its locks: a worker has pg_monitor, too. */
+export const isWorkerSql = `(pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member'))`;
+
 /**
- * Workers with a session here, by a pattern whose group is the name; a name that fills application_name may be cut, and is marked. Whoever
- * may connect can go by such a name: a worker has pg_monitor, too. With track_activities = off nobody knows when a session was last used: one that
+ * Workers with a session here, by a pattern whose group is the name; a name that fills application_name may be cut, and is marked.
+ * With track_activities = off nobody knows when a session was last used: one that
  * holds a vote counts as used just now.
  */
 export const workersSql = (pattern: string): string => `(select json_agg(json_build_object(
@@ -36,7 +39,7 @@ export const workersSql = (pattern: string): string => `(select json_agg(json_bu
       (select clock_timestamp() from pg_locks l where l.pid = a.pid and l.locktype = 'advisory' and l.objsubid = 1 limit 1), a.backend_start)) * 1000,
     'fenced', a.application_name ~ '^pgk (${fencedStates.join('|')}) '))
     from pg_stat_activity a, substring(a.application_name from ${pattern}) as w(name) where w.name is not null
-      and (pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member')))`;
+      and ${isWorkerSql})`;
 
 /** An operator's session that says so in a pause (functions/resume.sql); looked for in a pause only. */
 const overruledSql = `case when r.recovering and exists (select from pgkeeper.cluster_state c where c.nodes @? '$[*].pause')

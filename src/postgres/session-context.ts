@@ -32,6 +32,8 @@ export interface SessionContext {
   /** Of that server, over all sessions there: the row that was read last. */
   readonly memory: { registry: Registry | null };
   backendPid: number | null;
+  /** Whom it has the lock of a notice to. */
+  noticeTo: string | null;
   /** Seen out of recovery: that is for good, as long as the session lasts. */
   isWritable: boolean;
 }

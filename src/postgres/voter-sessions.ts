@@ -4,13 +4,14 @@
  */
 import type pg from 'pg';
 import { withKeywords } from '../core/conninfo.js';
-import type { Command, WitnessKey } from '../core/effects.js';
+import type { Command, Heed, WitnessKey } from '../core/effects.js';
 import type { Observation } from '../core/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../ports.js';
 import { runCommand } from './commands.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
 import { classifyFailure } from './failure.js';
 import { linkFailureOf } from './link-failure.js';
+import { isUnderNotice } from './notices.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { witnessSessionPrefix } from './witness.js';
 
@@ -128,6 +129,7 @@ export class PostgresVoterSessions implements VoterSessions {
       schemaKnown: false,
       memory,
       backendPid: null,
+      noticeTo: null,
       isWritable: false,
     };
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
@@ -147,7 +149,7 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session.client !== null) discardClient(session.client);
   }
 
-  command(voter: string, id: number, command: Command, deadlineMs: number): void {
+  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
     const timer = setTimeout(
@@ -155,10 +157,10 @@ export class PostgresVoterSessions implements VoterSessions {
         this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`)),
       deadlineMs,
     );
-    runCommand(session.context, command, deadlineMs).then(
-      (answer) => {
+    runHeeding(session.context, command, deadlineMs, heed).then(
+      (outcome) => {
         clearTimeout(timer);
-        if (!session.ended) this.#emit({ kind: 'answer', voter, id, answer });
+        if (!session.ended) this.#emit({ kind: 'answer', voter, id, ...outcome });
       },
       (error: unknown) => {
         clearTimeout(timer);
@@ -187,6 +189,12 @@ export class PostgresVoterSessions implements VoterSessions {
     for (const voter of [...this.#sessions.keys()]) this.close(voter);
     await Promise.allSettled(this.#closing);
   }
+}
+
+async function runHeeding(session: SessionContext, command: Command, deadlineMs: number, heed: Heed) {
+  const answer = await runCommand(session, command, deadlineMs);
+  if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return { answer };
+  return { answer, underNotice: await isUnderNotice(session, heed) };
 }
 
 function failureOf(error: unknown) {

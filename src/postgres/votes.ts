@@ -1,5 +1,6 @@
-/** The vote of a server on the session that may hold it: taken, renewed, given back, and is it still the same backend? */
+/** The vote of a server on the session that may hold it: taken, given back, and is it still the same backend? */
 import { createHash } from 'node:crypto';
+import type { Command } from '../core/effects.js';
 import type { Answer } from '../core/events.js';
 import { activitySql } from './activity.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
@@ -10,12 +11,6 @@ export function checkPid(session: SessionContext, pid: number): void {
   session.backendPid ??= pid;
   if (session.backendPid !== pid)
     throw new CommandError('speaks', 'the backend changed under the session; connect without a pooler');
-}
-
-export async function renew(session: SessionContext): Promise<Answer> {
-  const { rows } = await session.client.query<{ pid: number }>('select pg_backend_pid() as pid');
-  checkPid(session, rows[0]?.pid ?? -1);
-  return { kind: 'renewed' };
 }
 
 /**
@@ -35,7 +30,7 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
   );
   // The usual answer of an election, some hundred times a second: nothing to look at, and nothing to give back.
   if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
-  const own = resignationOf(session, session.ownName);
+  const own = wordKeys(session, 'resigned', session.ownName);
   const values = [key, `^${prefix}(.*)$`, session.applicationName(), ...own];
   const [facts] = (await client.query<Facts>(factsSql, values)).rows;
   const left = facts?.holders === 1 ? facts.left : [];
@@ -43,22 +38,36 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
   const granted =
     facts?.holders === 1 && left.length === 0 && (witness !== null || (await isInForce(session)));
   const hasResigned = facts?.resigned === true;
-  if (!granted) await release(session, hasResigned);
-  else if (hasResigned) await client.query('select pg_advisory_unlock_shared($1::int, $2::int)', own);
-  const resigned = nodes.filter((name) => facts?.words.includes(resignationOf(session, name).join(' ')));
+  if (!granted) await release(session, { resigns: hasResigned, noticeTo: session.noticeTo });
+  else {
+    if (hasResigned) await client.query(takeBackSql, own);
+    // The vote stands in its place: nobody else is renewed here meanwhile.
+    if (session.noticeTo !== null)
+      await client.query(takeBackSql, wordKeys(session, 'notice', session.noticeTo));
+    session.noticeTo = null;
+  }
+  const resigned = nodes.filter((name) =>
+    facts?.words.includes(wordKeys(session, 'resigned', name).join(' ')),
+  );
   return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), resigned };
 }
 
 /**
- * The two keys of the shared lock that is a node's resignation (core/votes/resignation.ts): 62 bits of a hash of its name, and on a witness of its
- * cluster. application_name would not do, it has no room for every name.
+ * The two keys of the shared lock that is a node's resignation (core/votes/resignation.ts), or a notice to it (notice.ts there): 62 bits of a hash of
+ * its name, and on a witness of its cluster. application_name would not do, it has no room for every name.
  */
-function resignationOf({ witness }: SessionContext, node: string): [number, number] {
+export function wordKeys(
+  { witness }: SessionContext,
+  word: 'resigned' | 'notice',
+  node: string,
+): [number, number] {
   const hash = createHash('sha256')
-    .update(`pgkeeper resigned ${witness?.systemIdentifier ?? ''} ${node}`)
+    .update(`pgkeeper ${word} ${witness?.systemIdentifier ?? ''} ${node}`)
     .digest();
   return [hash.readUInt32BE(0) >>> 1, hash.readUInt32BE(4) >>> 1];
 }
+
+const takeBackSql = 'select pg_advisory_unlock_shared($1::int, $2::int)';
 
 interface Facts {
   readonly holders: number;
@@ -111,17 +120,34 @@ async function isInForce({ client }: SessionContext): Promise<boolean> {
   return rows[0]?.source === 'command line';
 }
 
-/** A lock of the transaction outlasts the unlocking of all: whoever gets the vote finds the resignation. */
-const resignSql = `select pg_try_advisory_xact_lock_shared($1::int, $2::int), pg_advisory_unlock_all(),
-  pg_try_advisory_lock_shared($1::int, $2::int), set_config('idle_session_timeout', '0', false)`;
+/**
+ * From left to right. A lock of the transaction outlasts the unlocking of all: whoever gets the vote finds the resignation, and a notice that stands
+ * has no gap. Keys that are null lock nothing.
+ */
+const releaseSql = `select pg_try_advisory_xact_lock_shared($1::int, $2::int), pg_try_advisory_xact_lock_shared($3::int, $4::int) as bridged,
+  pg_advisory_unlock_all(), pg_try_advisory_lock_shared($1::int, $2::int), pg_try_advisory_lock_shared($3::int, $4::int) as noticed,
+  set_config('idle_session_timeout', '0', false)`;
 
-export async function release(session: SessionContext, resigns: boolean): Promise<Answer> {
+export async function release(
+  session: SessionContext,
+  { resigns, noticeTo }: Omit<Extract<Command, { kind: 'release' }>, 'kind'>,
+): Promise<Answer> {
   const { client } = session;
-  if (resigns) await client.query(resignSql, resignationOf(session, session.ownName));
-  else await client.query(`select pg_advisory_unlock_all(), set_config('idle_session_timeout', '0', false)`);
+  const none: (number | null)[] = [null, null];
+  const resignation = resigns ? wordKeys(session, 'resigned', session.ownName) : none;
+  const notice = noticeTo === null ? none : wordKeys(session, 'notice', noticeTo);
+  const [words] = (
+    await client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
+      ...resignation,
+      ...notice,
+    ])
+  ).rows;
+  session.noticeTo = words?.bridged === true ? noticeTo : null;
+  // Whoever had that lock for a moment may have been renewed in between.
+  if (session.noticeTo === null && words?.noticed === true) await client.query(takeBackSql, notice);
   const { rows } = await client.query<{ left: number }>(
     `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
   );
   if (rows[0]?.left !== 0) throw new CommandError('closed', 'advisory locks are left after giving back');
-  return { kind: 'released' };
+  return { kind: 'released', hasNotice: session.noticeTo !== null };
 }

@@ -45,6 +45,19 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
     return { master: 'same', codes: [] };
   });
 
+  step('sync off: worker stalled until the others have given it notice', {}, async (scene) => {
+    const { worker } = scene.master;
+    const noticeSql = `select from pg_locks where locktype = 'advisory' and objsubid = 2 and mode = 'ShareLock'`;
+    scene.strike();
+    worker.freeze();
+    await until('notice is given', async () => {
+      const found = await Promise.all(scene.standbys.map(({ server }) => server.query(noticeSql)));
+      return found.every((rows) => rows.length > 0);
+    });
+    worker.thaw();
+    return { master: 'same', codes: ['under-notice'] };
+  });
+
   step('sync off: worker killed for good: the guard ends the server', {}, async (scene) => {
     scene.strike();
     await scene.master.worker.kill();

@@ -18,7 +18,8 @@ async function sessionOf(worker: string): Promise<VoteSession> {
   return session;
 }
 
-const release = (session: VoteSession, resigns: boolean) => session.answer({ kind: 'release', resigns });
+const release = (session: VoteSession, resigns: boolean) =>
+  session.answer({ kind: 'release', resigns, noticeTo: null });
 
 /** What the next holder of the vote is told. */
 async function resignedFor(asking: VoteSession): Promise<readonly string[]> {

@@ -57,7 +57,7 @@ describe('a vote', { concurrency: false }, () => {
     assert.equal(await holder.isGranted(), true);
     assert.equal(await elsewhere.isGranted(), false);
     assert.equal(await lockCount('n1'), 1, 'what was not granted is given back');
-    await holder.answer({ kind: 'release', resigns: false });
+    await holder.answer({ kind: 'release', resigns: false, noticeTo: null });
     assert.equal(await elsewhere.isGranted(), true);
     assert.equal(await holder.isGranted(), false);
   });
@@ -66,7 +66,7 @@ describe('a vote', { concurrency: false }, () => {
     const first = await sessionTo('n1', 'n1');
     const second = await sessionTo('n1', 'n2');
     for (let i = 0; i < 3; i++) assert.equal(await first.isGranted(), true);
-    await first.answer({ kind: 'release', resigns: false });
+    await first.answer({ kind: 'release', resigns: false, noticeTo: null });
     assert.equal(await lockCount('n1'), 0);
     assert.equal(await second.isGranted(), true);
   });
@@ -109,7 +109,7 @@ describe('a vote', { concurrency: false }, () => {
     await setTo('host=nowhere');
     assert.equal(await session.isGranted(), false);
     await until('the server has reloaded', () => session.isGranted());
-    await session.answer({ kind: 'release', resigns: false });
+    await session.answer({ kind: 'release', resigns: false, noticeTo: null });
     // What can never come into force is no reason.
     await setTo(before);
     await server.query('select pg_reload_conf()');

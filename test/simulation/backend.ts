@@ -51,8 +51,8 @@ export function* runCommand(session: Session, command: Command, context: Backend
     case 'try-vote':
       return yield* tryVote(session, context.host, command.nodes);
     case 'release':
-      yield* release(session, command.resigns);
-      return { kind: 'released' };
+      yield* release(session, command.resigns, command.noticeTo);
+      return { kind: 'released', hasNotice: command.noticeTo !== null };
     case 'follow':
       requireRecovery(server, true);
       yield null;

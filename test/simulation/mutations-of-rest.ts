@@ -1,5 +1,6 @@
 /** Mistakes about witnesses, and about what carries the decisions out: statements on other servers, marks in files, rows that move back. */
-import { type Mutation, mistakenly, noTrace, one } from './mutation.js';
+import { type Mutation, mistakenly, one } from './mutation.js';
+import { noProof, sightsAlone } from './scenarios/waits.js';
 
 export const mutationsOfRest: readonly Mutation[] = [
   {
@@ -51,7 +52,7 @@ export const mutationsOfRest: readonly Mutation[] = [
   },
   {
     name: 'what a peer saw of the master delays nothing',
-    replacements: one('core/election/voting.js', 'lastAlive, k.seenByPeerAt', 'lastAlive'),
+    replacements: [...one('core/election/voting.js', 'lastAlive, k.seenByPeerAt', 'lastAlive'), ...noProof],
     unguarded: true,
     play: 'I21 one standby',
     caughtBy: ['S1'],
@@ -76,7 +77,7 @@ export const mutationsOfRest: readonly Mutation[] = [
         'retire(k, turn);\n}\nexport function ingestMaster',
         'retire(k, turn);\n    releaseVotes(k, turn);\n}\nexport function ingestMaster',
       ),
-      ...noTrace,
+      ...sightsAlone,
     ],
     unguarded: true,
     play: 'I4 the lease',

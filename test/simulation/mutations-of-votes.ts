@@ -1,14 +1,11 @@
 /** Mistakes about votes, the lease, fencing and the guard: mostly two masters at one time. */
-import { cuts, type Mutation, noGuard, noTrace, one } from './mutation.js';
+import { cuts, type Mutation, noGuard, one } from './mutation.js';
+import { noProof, noticeUnheeded, noWait, sightsAlone } from './scenarios/waits.js';
 
 export const mutationsOfVotes: readonly Mutation[] = [
   {
     name: 'a vote counts from the arrival of the answer',
-    replacements: one(
-      'core/links.js',
-      'renewed(link.vote, sentAt, k.settings.leaseTtlMs)',
-      'renewed(link.vote, k.now, k.settings.leaseTtlMs)',
-    ),
+    replacements: one('core/links.js', 'ingestRenewal(k, link, sentAt,', 'ingestRenewal(k, link, k.now,'),
     unguarded: true,
     play: 'I1 the answer',
     caughtBy: ['S1'],
@@ -38,7 +35,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     schedule: 'A10',
     replacements: [
       ...one('core/votes/lease.js', 'if (birthAgeMs >= k.settings.leaseTtlMs)', 'if (birthAgeMs >= 0)'),
-      ...noTrace,
+      ...sightsAlone,
     ],
     unguarded: true,
     play: 'A10 a voter restarts',
@@ -75,7 +72,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
         "turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });\n}\n/** The server answers again",
         "turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });\n    releaseVotes(k, turn);\n}\n/** The server answers again",
       ),
-      ...noTrace,
+      ...sightsAlone,
     ],
     unguarded: true,
     play: 'B3 the votes',
@@ -83,9 +80,21 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'refused connections are enough for a fast failover with sync off',
-    replacements: one('core/election/voting.js', 'if (k.now < silentAt)', 'if (false)'),
+    replacements: noWait,
     play: 'A12 the voters end',
     caughtBy: ['S1', 'S3'],
+  },
+  {
+    name: 'a master that was silent for T has no lease',
+    replacements: noProof,
+    play: 'I21 a silent master renews its vote again',
+    caughtBy: ['S1'],
+  },
+  {
+    name: 'a vote is renewed under a notice',
+    replacements: noticeUnheeded.replacements,
+    play: 'I21 a late renewal of the master',
+    caughtBy: ['S1'],
   },
   {
     name: 'a node leaves for a rejoin while a majority counts on its vote',
@@ -134,7 +143,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
         'return !soleVoter && k.now - link.lastHeldAt >= k.settings.leaseTtlMs;',
         'return false;',
       ),
-      ...noTrace,
+      ...sightsAlone,
     ],
     unguarded: true,
     play: 'A10 a node restarts',
@@ -168,7 +177,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
         'if ((k.registry?.syncNeeded ?? 0) > 0)\n        return failoverMs;',
         'return failoverMs;',
       ),
-      ...noTrace,
+      ...sightsAlone,
     ],
     play: 'A11 the same with sync off',
     caughtBy: ['S1'],

@@ -25,6 +25,8 @@ export class Session {
   locked = false;
   /** It has the lock that is its worker's resignation. */
   resigned = false;
+  /** Whom it has the lock of a notice to. */
+  noticeTo: string | null = null;
   /** idle_session_timeout in true ms; 0 = none. */
   idleTimeoutMs = 0;
   idleSince: number;

@@ -1,5 +1,5 @@
 /** The kept sessions of one worker over modelled connections: what src/postgres/voter-sessions.ts is in production. */
-import type { Command } from '../../src/core/effects.js';
+import type { Command, Heed } from '../../src/core/effects.js';
 import type { Answer } from '../../src/core/events.js';
 import type { LinkFailure, Registry } from '../../src/core/types.js';
 import { fencedStates, pollDeadlineMs, startupPolls } from '../../src/core/types.js';
@@ -13,12 +13,14 @@ import { changesElsewhere, sendApart } from './late-statements.js';
 import { Connection } from './network.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
+import { isUnderNotice } from './vote-model.js';
 
 /** A command on its way, one at a time for each session. */
 interface Pending {
   readonly id: number;
   readonly command: Command;
   readonly deadlineMs: number;
+  readonly heed: Heed;
   readonly dueAt: number;
   steps: ReturnType<typeof runCommand> | null;
 }
@@ -44,6 +46,7 @@ class Kept {
   pending: Pending | null = null;
   /** What the server answered last, on its way to the worker. */
   #answer: Answer | null = null;
+  #underNotice: boolean | undefined;
   /** The next look at whether the answer is overdue. */
   #lookAt = Number.POSITIVE_INFINITY;
 
@@ -62,10 +65,10 @@ class Kept {
     this.connection = new Connection(server.around.network, host, server.machine);
   }
 
-  begin(id: number, command: Command, deadlineMs: number): void {
+  begin(id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const { world, clock } = this.#host;
     const dueAt = world.now + deadlineMs / clock.rate;
-    this.pending = { id, command, deadlineMs, dueAt, steps: null };
+    this.pending = { id, command, deadlineMs, heed, dueAt, steps: null };
     this.#watch(dueAt);
     this.connection.send(0, this.#arrive);
   }
@@ -123,6 +126,7 @@ class Kept {
     session.idleSince = this.#host.world.now;
     session.watchIdle();
     this.#answer = this.#withMemory(answer);
+    if (answer !== null) this.#underNotice = isUnderNotice(session, answer, pending.heed);
     this.connection.send(1, this.#answered);
   };
 
@@ -161,7 +165,7 @@ class Kept {
     const { id } = this.pending;
     this.pending = null;
     this.#answer = null;
-    this.#model.emit({ kind: 'answer', voter: this.voter, id, answer });
+    this.#model.emit({ kind: 'answer', voter: this.voter, id, answer, underNotice: this.#underNotice });
   };
 }
 
@@ -262,14 +266,14 @@ export class SessionsModel implements VoterSessions {
     kept.connection.close(0);
   }
 
-  command(voter: string, id: number, command: Command, deadlineMs: number): void {
+  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const kept = this.#kept.get(voter);
     if (kept === undefined || kept.session === null || kept.ended) return;
     if (changesElsewhere(command) && this.#host.mistakes.has('statements-apart'))
       return sendApart(this.#host, kept.session, command, deadlineMs, (answer) => {
         if (!kept.ended) this.emit({ kind: 'answer', voter, id, answer });
       });
-    kept.begin(id, command, deadlineMs);
+    kept.begin(id, command, deadlineMs, heed);
   }
 
   lose(kept: Kept, failure: LinkFailure, detail: string): void {

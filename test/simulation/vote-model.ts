@@ -1,4 +1,5 @@
-/** The vote of a modelled server, taken and given back statement by statement, as src/postgres/votes.ts does it. */
+/** The vote of a modelled server, taken and given back statement by statement, as src/postgres/votes.ts and notices.ts do it. */
+import type { Heed } from '../../src/core/effects.js';
 import type { Answer } from '../../src/core/events.js';
 import { StatementFailure } from './committing.js';
 import type { Host } from './host.js';
@@ -32,10 +33,11 @@ export function* tryVote(session: Session, host: Host, nodes: readonly string[])
   );
   if (!granted) {
     yield null;
-    yield* release(session, session.resigned);
-  } else if (session.resigned) {
+    yield* release(session, session.resigned, session.noticeTo);
+  } else if (session.resigned || session.noticeTo !== null) {
     yield null;
     session.resigned = false;
+    session.noticeTo = null;
   }
   return { kind: 'vote', granted, birthAgeMs, resigned };
 }
@@ -58,8 +60,21 @@ function isInForce({ server, configuration }: Session): boolean {
   return false;
 }
 
-export function* release(session: Session, resigns: boolean): Generator<null, void> {
+/** With the last statement of a command, where PostgreSQL is asked by one more. Undefined = not looked for. */
+export function isUnderNotice({ server, owner }: Session, answer: Answer, heed: Heed): boolean | undefined {
+  if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return undefined;
+  let stays = false;
+  for (const giver of server.sessions) {
+    if (giver.noticeTo !== owner) continue;
+    if (heed === 'end') server.endSession(giver, 'planned-stop', 'ended for its notice');
+    else stays = true;
+  }
+  return stays;
+}
+
+export function* release(session: Session, resigns: boolean, noticeTo: string | null): Generator<null, void> {
   session.resigned = resigns;
+  session.noticeTo = noticeTo;
   session.server.unlock(session);
   session.idleTimeoutMs = 0;
   yield null;

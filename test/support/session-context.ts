@@ -14,6 +14,7 @@ export function contextOf(client: pg.Client, changes: Partial<SessionContext> = 
     schemaKnown: true,
     memory: { registry: null },
     backendPid: null,
+    noticeTo: null,
     isWritable: false,
     ...changes,
   };

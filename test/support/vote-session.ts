@@ -1,6 +1,6 @@
 /** One worker's kept session to one real server, command by command: what it answers, or how the session ended. */
 import assert from 'node:assert/strict';
-import type { Command } from '../../src/core/effects.js';
+import type { Command, Heed } from '../../src/core/effects.js';
 import type { Answer, KeeperEvent } from '../../src/core/events.js';
 import { PostgresVoterSessions } from '../../src/postgres/voter-sessions.js';
 
@@ -49,9 +49,9 @@ export class VoteSession {
     return this;
   }
 
-  async ask(command: Command): Promise<KeeperEvent> {
+  async ask(command: Command, heed: Heed = command.kind === 'renew' ? 'ask' : 'no'): Promise<KeeperEvent> {
     this.#id += 1;
-    this.#sessions.command('n', this.#id, command, deadlineMs);
+    this.#sessions.command('n', this.#id, command, deadlineMs, heed);
     return this.#next();
   }
 

@@ -83,8 +83,8 @@ function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * What takes long (replay, a difference to stream, fencing_command) may come to nothing: then the next round must not take the voters
- * for unseen meanwhile, whose votes are held here all the while (lease-trace.ts).
+ * What takes long (replay, a difference to stream, fencing_command) may come to nothing: then the next round must know its own
+ * ballots, which it does not after a gap in the looks (rivals.ts). And notices are taken back where the master is seen.
  */
 function watchOthers(k: Keeper, turn: Turn, e: Election): void {
   if (e.phase !== 'freeze' && e.phase !== 'catch-up' && e.phase !== 'fencing-command') return;

@@ -15,6 +15,7 @@ import { due, isIdle, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation } from '../types.js';
 import { ballotText, type Origin } from '../votes/ballot.js';
 import { hasLease, heldVoters, neededVotes } from '../votes/lease.js';
+import { wasHeldAt } from '../votes/renewal.js';
 import { nowhereConninfo } from '../watch/following.js';
 import { abandon, enterPhase, isFrozen } from './election-round.js';
 import { keepWaiting, mayWait, walkEpoch, walkEstablish, walkNames, willSync } from './new-epoch.js';
@@ -179,7 +180,7 @@ function allRenewed(k: Keeper, turn: Turn, e: Election): boolean {
     const link = linkOf(k, voter.name);
     if (link === undefined || link.vote === null) return false;
     if (!e.frozen.has(voter.name)) {
-      if (link.vote.renewedAt >= e.phaseAt) return true;
+      if (wasHeldAt(link, e.phaseAt)) return true;
       send(k, turn, link, { kind: 'renew' });
       return false;
     }

@@ -5,14 +5,13 @@
  */
 
 import type { Election } from '../election-state.js';
-import { workerSeenAt } from '../lease-trace.js';
 import { everybody, linkOf, votersOf } from '../links.js';
 import { isAskedToPromote, isRowless } from '../ranking.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
-import { failoverTimeMs, type Registry, type Voter } from '../types.js';
+import type { Registry, Voter } from '../types.js';
 import { ballotOf } from '../votes/ballot.js';
-import { hasResigned, heldLinks, heldVoters, missedUntil, otherLeasesEndAt } from '../votes/lease.js';
+import { hasResigned, heldLinks, heldVoters, leaseOverAt } from '../votes/lease.js';
 import { followsNobody, isPointedAt } from '../watch/following.js';
 import { watchVoters } from '../watch/looking.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
@@ -97,15 +96,6 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
   });
 }
 
-/** A whole election fits between two looks. Its ballot tells that it was, and whose where it points a node at the candidate. */
-function foughtAt(k: Keeper, rival: Voter): number {
-  const mayBeIts = foughtOver(k).filter(
-    ({ obs }) =>
-      obs !== null && (isPointedAt(obs, rival) || !votersOf(k).some((one) => isPointedAt(obs, one))),
-  );
-  return Math.max(...mayBeIts.map(({ ballotAt }) => ballotAt));
-}
-
 /** It was pointed at a candidate that no row names any more: that one's stream may have brought its removal, and it was promoted all the same. */
 function followsUnknown(k: Keeper, { obs }: Link): boolean {
   if (obs === null || obs.primaryConninfo.trim() === '') return false;
@@ -115,14 +105,7 @@ function followsUnknown(k: Keeper, { obs }: Link): boolean {
 }
 
 function rivalsEndAt(k: Keeper, e: Election): number {
-  const never = Number.NEGATIVE_INFINITY;
-  if (foughtOver(k).length === 0) return never;
-  const granted = otherLeasesEndAt(k);
-  if (foughtOver(k).some((link) => followsUnknown(k, link))) return granted;
-  const ends = rivals(k, e).map((rival) => {
-    const { name } = rival;
-    const seenAt = Math.max(linkOf(k, name)?.lastAlive ?? never, workerSeenAt(k, name), missedUntil(k));
-    return Math.max(seenAt, foughtAt(k, rival)) + failoverTimeMs(k.settings);
-  });
-  return ends.reduce((latest, end) => Math.max(latest, Math.min(granted, end)), never);
+  if (foughtOver(k).length === 0) return Number.NEGATIVE_INFINITY;
+  if (foughtOver(k).some((link) => followsUnknown(k, link))) return leaseOverAt(k, null);
+  return Math.max(...rivals(k, e).map(({ name }) => leaseOverAt(k, name)));
 }

@@ -5,20 +5,18 @@ import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../li
 import { isHandedTo } from '../plan.js';
 import { mustBeRemade } from '../ranking.js';
 import type { Keeper } from '../state.js';
-import { due, note, randomBetween, type Turn } from '../turn.js';
+import { due, note, randomBetween, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
 import {
   hasResigned,
-  heldLinks,
   heldVoters,
   isForced,
-  isNewlyHeld,
-  missedUntil,
+  leaseOverAt,
   neededVotes,
-  otherLeasesEndAt,
   resignationsOf,
   tryVotes,
 } from '../votes/lease.js';
+import { isNoticeGoing } from '../votes/notice.js';
 import { watchVoters } from '../watch/looking.js';
 import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
@@ -37,7 +35,8 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   // Waiting under hold for nodes that are to be copied from here: their votes are left to their own workers.
   const patient = claim && e.giveUpAt === null;
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
-  const wantsMore = needsMoreVotes(k);
+  // With all votes a claim keeps its epoch.
+  const wantsMore = needsMoreVotes(k) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
   const boundMs = voteBoundOf(k, wantsMore);
   if (!due(k, turn, e.phaseAt + boundMs)) tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e));
   const needed = neededVotes(k);
@@ -58,9 +57,9 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
     });
     if (undecided.length > 0 && !due(k, turn, e.phaseAt + 100)) return;
     if (wantsMore && !due(k, turn, e.phaseAt + boundMs)) return;
-    if (awaitsLastLooks(k, e)) return;
-    if (outwaitsLease(k, turn, e)) return;
-    note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
+    if (!e.sent.has('held'))
+      note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
+    e.sent.add('held');
     if (awaitLease(k, turn, e)) return;
     return enterPhase(k, e, 'freeze');
   }
@@ -94,47 +93,55 @@ function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Vo
 }
 
 /**
- * True when the former master's lease may still run: tried again when it cannot any more. Judged by the newest row known; where that
- * said that sync is in effect, once more when the row in force is known, which may be the one that ended it.
+ * True while the former master's lease may still run. With sync on, what that one acknowledges needs nodes that follow this one by then. With sync off
+ * only its lease stops it. Judged by the newest row known; where that said that sync is in effect, once more when the row in force is known, which
+ * may be the one that ended it.
  */
 export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
-  if (e.leaseIsOver) return false;
-  const silentAt = leaseEndsAt(k, e);
-  if (k.now < silentAt) {
-    // A master that hands over resigns; one of its sessions may just be missing.
-    const handed = isHandedTo(k.registry, k.settings.name);
-    const what = handed ? 'asking again' : 'waiting for T';
-    note(k, turn, 'election-aborted', { why: `the lease of ${e.oldMaster} may still run; ${what}` });
-    const pauseMs = silentAt - k.now;
-    abandon(k, turn, e, handed ? Math.min(handedPauseMs, pauseMs) : pauseMs);
-    return true;
-  }
-  // Only a wait stays true. That it has let go may rest on a vote that was reset since: asked again when every vote has answered.
-  e.leaseIsOver = k.registry?.syncNeeded === 0 && Number.isFinite(silentAt);
+  const { oldMaster } = e;
+  if (e.leaseIsOver || e.cause === 'claim' || oldMaster === null || oldMaster === k.settings.name)
+    return false;
+  if (k.registry === null || (k.registry.syncNeeded > 0 && !e.lossAccepted)) return false;
+  // That it has let go may rest on a vote that was reset since: asked again when every vote has answered. Only a wait stays true.
+  if (hasLetGo(k, e, oldMaster)) return false;
+  if (awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster)) return true;
+  e.leaseIsOver = k.registry.syncNeeded === 0;
   return false;
 }
 
-/** The lease seems to have run out, by looks from before the votes: its holder may have renewed it since. */
-function awaitsLastLooks(k: Keeper, e: Election): boolean {
-  const endsAt = leaseEndsAt(k, e);
-  if (!Number.isFinite(endsAt) || k.now < endsAt) return false;
-  return heldLinks(k).some(isNewlyHeld);
+/** It has T after anybody last saw it or its worker. The votes go back meanwhile: it may be there, and ask for them. */
+function awaitSilence(k: Keeper, turn: Turn, e: Election, oldMaster: string): boolean {
+  // Given up by an operator's word, it is no voter any more: that it was silent for T was asked before.
+  const lastAlive = masterLink(k)?.lastAlive ?? (isForced(k) ? Number.NEGATIVE_INFINITY : k.now);
+  const pauseMs = Math.max(lastAlive, k.seenByPeerAt) + failoverTimeMs(k.settings) - k.now;
+  if (pauseMs <= 0 || isNeverSilent(k, oldMaster)) return false;
+  // A master that hands over resigns; one of its sessions may just be missing.
+  const handed = isHandedTo(k.registry, k.settings.name);
+  const what = handed ? 'asking again' : 'waiting for T';
+  note(k, turn, 'election-aborted', { why: `the lease of ${oldMaster} may still run; ${what}` });
+  abandon(k, turn, e, handed ? Math.min(handedPauseMs, pauseMs) : pauseMs);
+  return true;
+}
+
+/** The worker of a dead master lives, and reaches too few voters for its resignation to count. */
+function isNeverSilent(k: Keeper, oldMaster: string): boolean {
+  const isDead = k.now - k.seenMasterAt >= failoverTimeMs(k.settings);
+  return isDead && resignationsOf(k, oldMaster) > 0 && !isForced(k);
 }
 
 /**
- * The worker of a dead master reaches too few voters for its resignation to count, and is never silent on those. Then the votes
- * are kept until no lease can be left. True while that lasts.
+ * Silence proves nothing: this worker may have missed words. As a rule its notices have run out by now; else the votes are kept until no lease can
+ * be left. Voters that an operator's word goes on with are no majority of that lease, and can prove nothing.
  */
-function outwaitsLease(k: Keeper, turn: Turn, e: Election): boolean {
-  const { oldMaster } = e;
-  if (oldMaster === null || k.now >= leaseEndsAt(k, e) || isForced(k)) return false;
-  if (resignationsOf(k, oldMaster) === 0 || k.now - k.seenMasterAt < failoverTimeMs(k.settings)) return false;
-  const until = otherLeasesEndAt(k);
+function awaitProof(k: Keeper, turn: Turn, e: Election, oldMaster: string): boolean {
+  if (isForced(k)) return false;
+  const until = leaseOverAt(k, oldMaster);
   if (due(k, turn, until)) {
-    e.leaseIsOver = true;
+    if (!e.sent.delete('outwaits')) return false;
     // What was looked at before the wait says nothing any more.
     e.startedAt = k.now;
-    return false;
+    wake(k, turn, k.now);
+    return true;
   }
   if (!e.sent.has('outwaits'))
     note(k, turn, 'election-outwaits', { master: oldMaster, waitMs: Math.round(until - k.now) });
@@ -160,20 +167,4 @@ export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   const link = masterLink(k);
   const isStandby = link !== undefined && seenSince(link, e.startedAt) && link.obs?.inRecovery === true;
   return isStandby || hasResigned(k, oldMaster);
-}
-
-/**
- * With sync on, what the former master acknowledges needs nodes that follow this one by then. With sync off only its
- * lease stops it, and that may run until T (> ttl) after anybody last saw it, unless it is known to have given it up. A
- * worker that was frozen or cut off does not know when that was: the master may have been at work until it looked again.
- */
-function leaseEndsAt(k: Keeper, e: Election): number {
-  const { registry } = k;
-  const never = Number.NEGATIVE_INFINITY;
-  if (e.oldMaster === null || e.oldMaster === k.settings.name || registry === null) return never;
-  if (e.cause === 'claim' || (registry.syncNeeded > 0 && !e.lossAccepted) || hasLetGo(k, e, e.oldMaster))
-    return never;
-  // Given up by an operator's word, it is no voter any more: that it was silent for T was asked before.
-  const lastAlive = masterLink(k)?.lastAlive ?? (isForced(k) ? never : k.now);
-  return Math.max(lastAlive, k.seenByPeerAt, missedUntil(k)) + failoverTimeMs(k.settings);
 }

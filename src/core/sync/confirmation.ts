@@ -9,6 +9,7 @@ import { heldLinks, isOutvoted } from '../roles/tending.js';
 import type { Keeper } from '../state.js';
 import { send, type Turn } from '../turn.js';
 import { neededVotes } from '../votes/lease.js';
+import { wasHeldAt } from '../votes/renewal.js';
 
 /** To be asked once the row is seen on a majority; renews the votes that have not answered since. */
 export function isConfirmed(k: Keeper, turn: Turn, row: Confirmation): boolean {
@@ -17,7 +18,7 @@ export function isConfirmed(k: Keeper, turn: Turn, row: Confirmation): boolean {
   for (const link of heldLinks(k)) {
     // A vote that was lost and had again may have served an election in between: its ballot tells.
     if (link.vote === null || link.obsDoneAt <= link.vote.grantedAt) observe(k, turn, link, 0);
-    else if (link.vote.renewedAt < row.flushedAt) send(k, turn, link, { kind: 'renew' });
+    else if (!wasHeldAt(link, row.flushedAt)) send(k, turn, link, { kind: 'renew' });
     // No look: a master has changed something there since, which it does not while a ballot is in doubt.
     else if (link.obs === null || !isOutvoted(k, link.obs)) answered += 1;
   }

@@ -2,11 +2,12 @@
  * Votes and the lease. A vote is an advisory lock in a session; it is good, by this worker's own monotonic clock,
  * until its last answered renewal was sent + lease_ttl - margin. The lease is a majority of good votes.
  */
-import { missedOn, runsOutAt } from '../lease-trace.js';
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, isIdle, send, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
+import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
+import { noticeLookMs, runsOutAt } from './renewal.js';
 
 /** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee (protocol section 6). */
 export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
@@ -56,15 +57,6 @@ export function heldLinks(k: Keeper): readonly Link[] {
   return heldVoters(k).flatMap(({ name }) => linkOf(k, name) ?? []);
 }
 
-/**
- * Until when others may have renewed votes, which are held here now, without a trace that this worker could see: it was frozen, or
- * cut off from their voters. What it did not hear then is no silence.
- */
-export function missedUntil(k: Keeper): number {
-  const links = heldVoters(k).map(({ name }) => linkOf(k, name));
-  return Math.max(k.lateAt, ...links.map((link) => (link === undefined ? k.now : missedOn(k, link))));
-}
-
 /** Until when a majority of votes is good: the needed-th best expiry. */
 export function leaseUntil(k: Keeper): number {
   const best: number[] = [];
@@ -103,9 +95,11 @@ export function renewVotes(k: Keeper, turn: Turn): void {
       continue;
     }
     wake(k, turn, goodUntil(k, link));
-    if (due(k, turn, link.vote.renewedAt + link.vote.ttlMs / 3) && isIdle(link)) {
-      send(k, turn, link, { kind: 'renew' });
-    }
+    const isUnderNotice = link.underNoticeSince !== null;
+    const renewAt = isUnderNotice
+      ? link.lastAlive + noticeLookMs(k.settings) / 4
+      : link.vote.renewedAt + link.vote.ttlMs / 3;
+    if (due(k, turn, renewAt)) send(k, turn, link, { kind: 'renew' });
   }
 }
 
@@ -160,12 +154,15 @@ export function resignationsOf(k: Keeper, name: string): number {
 }
 
 /**
- * With a majority in hand: who believed in these votes before was renewed there for the last time before they were granted. Its lease_ttl
- * may be longer than the one here, as while people change it; T is longer than any.
+ * With a majority in hand: when that node has no lease any more; null = whoever it may be. It was renewed for the last time before these votes
+ * were granted, or before a notice to it. Its lease_ttl may be longer than the one here, as while people change it; T is longer than any.
  */
-export function otherLeasesEndAt(k: Keeper): number {
-  const grants = heldLinks(k).map(({ vote }) => vote?.grantedAt ?? k.now);
-  return Math.max(...grants) + failoverTimeMs(k.settings);
+export function leaseOverAt(k: Keeper, name: string | null): number {
+  const ends = heldLinks(k).map((link) => {
+    const byVote = (link.vote?.grantedAt ?? k.now) + failoverTimeMs(k.settings);
+    return name === null ? byVote : Math.min(byVote, noticeEndsAt(k, link, name));
+  });
+  return ends.sort((a, b) => a - b)[neededVotes(k) - 1] ?? Number.POSITIVE_INFINITY;
 }
 
 /** Takes in the answer to a try. */
@@ -178,7 +175,7 @@ export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
     return;
   }
   link.resigned = false;
-  if (isTooYoung(k, link, arrived.answer.birthAgeMs)) {
+  if (link.underNoticeSince !== null || isTooYoung(k, link, arrived.answer.birthAgeMs)) {
     link.refusedAt = k.now;
     sendRelease(k, turn, link);
     return;
@@ -237,9 +234,20 @@ export function finishReleases(k: Keeper, turn: Turn): void {
     if (link.releasing) link.releasing = link.session === 'open' && !sendRelease(k, turn, link);
 }
 
-/** Leaves that session without the vote, and with this worker's resignation or without. */
+/** Resignation and notice, on the voters whose votes are not held here, and in every new session. */
+export function tellVoters(k: Keeper, turn: Turn): void {
+  for (const link of k.links.values()) {
+    if (link.vote !== null) continue;
+    if (link.resigned !== k.resigns || (link.notice?.to ?? null) !== noticeWanted(k, link))
+      sendRelease(k, turn, link);
+  }
+}
+
+/** Leaves that session without the vote, and with what this worker has to say there. */
 export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
-  const isSent = send(k, turn, link, { kind: 'release', resigns: k.resigns });
-  if (isSent) link.resigned = k.resigns;
-  return isSent;
+  const noticeTo = noticeWanted(k, link);
+  if (!send(k, turn, link, { kind: 'release', resigns: k.resigns, noticeTo })) return false;
+  link.resigned = k.resigns;
+  noticeSent(link, noticeTo);
+  return true;
 }

@@ -7,9 +7,7 @@ import { isUndecided, isUnderHold } from '../election/election-round.js';
 import { ownLink } from '../links.js';
 import { isAskedToPromote } from '../ranking.js';
 import type { Keeper } from '../state.js';
-import type { Turn } from '../turn.js';
 import { failoverTimeMs } from '../types.js';
-import { sendRelease } from './lease.js';
 import { votesAnotherByItsName } from './same-voter.js';
 
 /** Before anything may be sent in a role: a vote that is given back takes the word along. */
@@ -17,12 +15,6 @@ export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
   k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k);
-}
-
-/** On the voters whose votes are not held here, and in every new session. */
-export function tellResignation(k: Keeper, turn: Turn): void {
-  for (const link of k.links.values())
-    if (link.resigned !== k.resigns && link.vote === null) sendRelease(k, turn, link);
 }
 
 /** Can the own server acknowledge only after this worker has won a majority? Null = nothing new is known. */

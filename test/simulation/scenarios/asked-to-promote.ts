@@ -1,5 +1,5 @@
 /** A standby was asked to promote and leaves recovery late, whatever became of the worker that asked (I21, I17). */
-import { crashesForGood, removeNode, waitsToPromote } from './circumstances.js';
+import { crashesForGood, removeNode, waitsToPromote, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -30,7 +30,9 @@ function promotedLate(stage: Stage, name: string, { lateMs, againMs, meanwhile }
   stage.server('n1').crash('kill -9');
   stage.untilDecision(name, 'promoting');
   stage.cluster.watchClosely(60_000);
-  stage.run(60_000);
+  stage.run(lateMs);
+  writesOn(stage, [name], 500, undefined, 2);
+  stage.run(60_000 - lateMs);
   if (againMs === undefined) host.startWorker();
   stage.heal(name);
   stage.run(30_000);
@@ -120,7 +122,7 @@ export const askedToPromote: readonly Scenario[] = [
     why: 'it would stand the guard down, which alone ends that server in time',
     setting: { nodes: 3, names: '' },
     play(stage) {
-      promotedLate(stage, 'n2', { lateMs: 15_000, againMs: 200, meanwhile: () => stage.isolate('n2') });
+      promotedLate(stage, 'n2', { lateMs: 20_000, againMs: 200, meanwhile: () => stage.isolate('n2') });
     },
     without: {
       rule: 'the guard of a standby that was asked to promote stays armed',

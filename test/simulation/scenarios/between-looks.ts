@@ -2,9 +2,9 @@
 import { openRequest } from '../../../src/core/plan.js';
 import { makesStandbyMaster } from './called-off.js';
 import { insistOnSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
-import { remembersLetGo } from './left-sessions.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
+import { noNotice, remembersLetGo, rivalsUnawaited, silenceProves } from './waits.js';
 
 /** n1 crashes and is cut off. While n2 waits for its lease it reaches that voter again, just after n2 has looked there. */
 function isBackAfterLook(stage: Stage, voter: string): void {
@@ -27,13 +27,9 @@ function workerDiesAsPromoted(stage: Stage): void {
   stage.host('n1').killWorker();
 }
 
-/** Who wrote a ballot was not at work for that. */
-export const ballotIsNoSign = one('core/election/rivals.js', 'seenAt, foughtAt(k, rival)', 'seenAt');
-
 const ballotTellsNothing: Without = {
-  rule: 'a new ballot is a sign of life of whoever may have written it',
-  replacements: ballotIsNoSign,
-  shows: /^S[13]: /,
+  ...rivalsUnawaited,
+  replacements: [...rivalsUnawaited.replacements, ...noNotice],
 };
 
 export const betweenLooks: readonly Scenario[] = [
@@ -74,9 +70,12 @@ export const betweenLooks: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 30_000, undefined, 100);
     },
     without: {
-      rule: 'the row of a newer epoch is a sign of life of its master',
-      replacements: one('core/lease-trace.js', 'k.seenByPeerAt = k.now;', ';'),
-      shows: /^S[13]: /,
+      ...silenceProves,
+      // That row would do.
+      replacements: [
+        ...silenceProves.replacements,
+        ...one('core/lease-trace.js', 'k.seenByPeerAt = k.now;', ';'),
+      ],
     },
   },
   {

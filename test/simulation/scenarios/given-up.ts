@@ -1,11 +1,9 @@
 /** With sync off a former master is known to have given up its lease, or its lease is waited for (I21): who may pass for the first. */
-import { ballotIsNoSign } from './between-looks.js';
 import { expectDead, resetVotes, standsAlone, takesNobody } from './circumstances.js';
-import { endsWhenSeen } from './late-words.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, stopsStreaming, takesNoStandby } from './streams.js';
-import { silenceIsSilence } from './unseen.js';
+import { noProof, rivalsUnawaited, silenceProves } from './waits.js';
 
 /** The session of that candidate ends, and what it has asked for on it is not done any more. */
 function losesItsBallot(stage: Stage, name: string, candidate: string, andThen: () => void): void {
@@ -144,16 +142,7 @@ export const givenUp: readonly Scenario[] = [
       expectDead(stage, 'n2', 'promoting');
       stage.run(20_000);
     },
-    without: {
-      rule: 'a rival is alive where its worker was seen on any voter',
-      // Its server was frozen, so that its worker has not looked there for long: that alone would be enough.
-      replacements: [
-        ...one('core/election/rivals.js', 'workerSeenAt(k, name)', 'never'),
-        ...silenceIsSilence,
-        ...ballotIsNoSign,
-      ],
-      shows: /^S[13]: |n2 is dead/,
-    },
+    without: rivalsUnawaited,
   },
   {
     name: 'I21 a standby that was frozen comes to itself just after the master was cut off',
@@ -176,15 +165,7 @@ export const givenUp: readonly Scenario[] = [
       expectDead(stage, 'n1', 'promoting');
       stage.untilAnyMaster(['n2', 'n3']);
     },
-    without: {
-      rule: 'what a worker did not hear while it was frozen is no silence of the master',
-      replacements: [
-        ...one('core/election/voting.js', 'k.seenByPeerAt, missedUntil(k)', 'k.seenByPeerAt'),
-        // That its session is gone would do.
-        ...endsWhenSeen,
-      ],
-      shows: /^S[13]: |n1 is dead/,
-    },
+    without: silenceProves,
   },
   {
     name: 'I21 the ballots of a candidate get lost on the way, and another one fights for the same epoch',
@@ -206,11 +187,14 @@ export const givenUp: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot is its own where the answer says so',
-      replacements: one(
-        'core/election/freeze-node.js',
-        'e.sent.add(voter.name);',
-        'e.sent.add(voter.name), (link.foughtFor = e.epoch);',
-      ),
+      replacements: [
+        ...one(
+          'core/election/freeze-node.js',
+          'e.sent.add(voter.name);',
+          'e.sent.add(voter.name), (link.foughtFor = e.epoch);',
+        ),
+        ...noProof,
+      ],
       shows: /^S[13]: |n3 is dead/,
     },
   },
@@ -227,7 +211,7 @@ export const givenUp: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker resigns in new sessions too',
-      replacements: one('core/step.js', 'tellResignation(k, turn);', ''),
+      replacements: one('core/step.js', 'tellVoters(k, turn);', ''),
       shows: /is master/,
     },
   },

@@ -4,9 +4,9 @@ import type { Registry } from '../../../src/core/types.js';
 import { withPause, withPriority } from '../planned-work-model.js';
 import { isStartedAsMaster, makesStandbyMaster } from './called-off.js';
 import { askSwitchover, insistOnSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
-import { remembersLetGo } from './left-sessions.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
+import { remembersLetGo } from './waits.js';
 
 function writePause(stage: Stage, pause: 'on' | 'ending'): void {
   const row = stage.row('n1');

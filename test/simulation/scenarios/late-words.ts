@@ -1,29 +1,8 @@
 /** Sync off: the master's session on a voter was seen silent, spoke again, and was reset before the next look (I21). */
 import { writesOn } from './circumstances.js';
-import { one, type Scenario, type Without } from './scenario.js';
-import type { Stage } from './stage.js';
-
-/** The core that takes a session for over lease_ttl after the last word that it has seen. */
-export const endsWhenSeen = one(
-  'core/lease-trace.js',
-  'Math.max(k.seenByPeerAt, k.now)',
-  'Math.max(k.seenByPeerAt, Math.min(k.now, endsAt))',
-);
-
-const without: Without = {
-  rule: 'a session that was not seen to end by its silence may have been used until it is missed',
-  replacements: endsWhenSeen,
-  shows: /^S1: /,
-};
-
-function untilWordOf(stage: Stage, worker: string, voter: string): void {
-  const since = stage.now;
-  const { sessions } = stage.server(voter);
-  const hasSpoken = () =>
-    [...sessions].some(({ owner, running, idleSince }) => owner === worker && !running && idleSince > since);
-  stage.until(`${worker} says something on ${voter}`, hasSpoken, 5000);
-  stage.run(2);
-}
+import type { Scenario } from './scenario.js';
+import { silenceProves } from './waits.js';
+import { untilWordOf } from './words.js';
 
 export const lateWords: readonly Scenario[] = [
   {
@@ -50,7 +29,7 @@ export const lateWords: readonly Scenario[] = [
       stage.heal('n2', 'w1');
       writesOn(stage, ['n1', 'n2'], 20_000);
     },
-    without,
+    without: silenceProves,
   },
   {
     name: 'I21 the same with the default times: its worker stands still twice, and the answer to a look is slow',
@@ -97,6 +76,6 @@ export const lateWords: readonly Scenario[] = [
       stage.heal('n2', 'w1');
       writesOn(stage, ['n1', 'n2'], 20_000);
     },
-    without,
+    without: silenceProves,
   },
 ];

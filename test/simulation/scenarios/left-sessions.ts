@@ -5,11 +5,9 @@ import { crashesForGood, leaveSession, takesNobody, writesOn } from './circumsta
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { takesNoStandby } from './streams.js';
+import { remembersLetGo, rivalsUnawaited } from './waits.js';
 
 const others = ['n3', 'n4', 'n5'];
-
-/** The core that does not ask again in the freeze whether the former master has let go. */
-export const remembersLetGo = one('core/election/voting.js', ' && Number.isFinite(silentAt)', '');
 
 export function keepsLeftSessions({ hosts }: Cluster): void {
   for (const host of hosts) host.mistakes.add('left-sessions-stay');
@@ -176,10 +174,6 @@ export const leftSessions: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n3'], 30_000);
       stage.server('n1').startFails = false;
     },
-    without: {
-      rule: 'a session of a rival that is missed was used until then, also where it has another one there',
-      replacements: one('core/lease-trace.js', '< sessionsOf(before, name)', '=== 0'),
-      shows: /^S1: /,
-    },
+    without: rivalsUnawaited,
   },
 ];

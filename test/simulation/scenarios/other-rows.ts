@@ -1,6 +1,5 @@
 /** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21 to I23, I29). */
 import { withPause } from '../planned-work-model.js';
-import { ballotIsNoSign } from './between-looks.js';
 import {
   changeNodes,
   removeNode,
@@ -9,9 +8,9 @@ import {
   workerStartsServer,
   writesOn,
 } from './circumstances.js';
-import { rivalsByOwnTtl } from './clocks.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
+import { rivalsByOwnTtl } from './waits.js';
 
 /** n1 alone has the row that switches sync on. It is cut off, and up again as a standby. */
 function switchesOnAlone(stage: Stage): void {
@@ -165,15 +164,11 @@ export const otherRows: readonly Scenario[] = [
     },
     without: {
       rule: 'who is registered by the row beside a ballot may be a rival',
-      // A ballot that points at no voter may be of n1, which would be waited for in its place.
-      replacements: [
-        ...one(
-          'core/election/rivals.js',
-          '[...everybody(obs?.registry ?? null).values()]',
-          'obs?.registry?.voters ?? []',
-        ),
-        ...ballotIsNoSign,
-      ],
+      replacements: one(
+        'core/election/rivals.js',
+        '[...everybody(obs?.registry ?? null).values()]',
+        'obs?.registry?.voters ?? []',
+      ),
       shows: /S1/,
     },
   },

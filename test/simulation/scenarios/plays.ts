@@ -29,6 +29,7 @@ import { namesakes } from './namesakes.js';
 import { neverSilent } from './never-silent.js';
 import { newcomers } from './newcomers.js';
 import { newerRows } from './newer-rows.js';
+import { notices } from './notices.js';
 import { oldMarks } from './old-marks.js';
 import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
@@ -120,6 +121,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'second-claims': secondClaims,
   resignations,
   'last-looks': lastLooks,
+  notices,
   namesakes,
   unresigned,
   'former-namesakes': formerNamesakes,

@@ -73,7 +73,7 @@ export const resignations: readonly Scenario[] = [
     },
     without: {
       rule: 'votes that were kept for T are no part of a lease',
-      replacements: one('core/election/voting.js', 'if (outwaitsLease(k, turn, e))', 'if (false)'),
+      replacements: one('core/election/voting.js', ' || isNeverSilent(k, oldMaster)', ''),
       shows: /^L1: /,
     },
   },

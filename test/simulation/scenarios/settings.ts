@@ -189,7 +189,7 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'a vote is good for no longer than the present lease_ttl',
-      replacements: one('core/lease-trace.js', 'Math.min(vote.ttlMs, leaseTtlMs)', 'vote.ttlMs'),
+      replacements: one('core/votes/renewal.js', 'Math.min(vote.ttlMs, k.settings.leaseTtlMs)', 'vote.ttlMs'),
       shows: /^S1: /,
     },
   },

@@ -9,11 +9,11 @@ import {
   workerStartsServer,
   writesOn,
 } from './circumstances.js';
-import { rivalsByOwnTtl } from './clocks.js';
 import { one, type Scenario } from './scenario.js';
 import { pointsBeforeReplay } from './slow-replay.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, stallDisk } from './streams.js';
+import { noProof, rivalsByOwnTtl } from './waits.js';
 
 const lagging = ['n4', 'n5'];
 
@@ -136,6 +136,7 @@ export const switchedOff: readonly Scenario[] = [
       rule: 'a ballot that took the place of one whose lease may run is not taken for an own one',
       replacements: [
         ...one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
+        ...noProof,
         ...pointsBeforeReplay,
       ],
       shows: /S1/,
@@ -179,7 +180,7 @@ export const switchedOff: readonly Scenario[] = [
     },
     without: {
       rule: 'after a gap in the looks no ballot is known to be the own one',
-      replacements: one('core/links.js', 'link.missedUntil === k.now', 'false'),
+      replacements: one('core/links.js', '|| isAfterGap', ''),
       shows: /S1/,
     },
   },

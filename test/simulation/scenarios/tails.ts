@@ -71,6 +71,9 @@ export function backWithTail(stage: Stage, silentMs = 0): void {
   stage.untilMaster('n2');
   stage.writeThrough('n2');
   stage.run(5000);
+  // They have just seen it: n1 is old enough to vote before T is over.
+  for (const name of ['n3', 'n4']) stage.host(name).hint();
+  stage.run(20);
   stage.powerOff('n2');
   asksForOldTimeline(stage, 'n1', 'n3', silentMs);
   stage.heal('n1');

@@ -29,6 +29,13 @@ function diesBehindClosedPort(stage: Stage): void {
   opens();
 }
 
+/** The others see that its worker is at work. */
+function getsNoNotice(stage: Stage): void {
+  stage.forgetDecisions();
+  stage.run(20_000);
+  stage.expectNotDecided('under-notice');
+}
+
 /** As application_name shows a worker whose node has a long name (observation.ts). */
 function hasLongName(stage: Stage, name: string): void {
   for (const voter of standbys)
@@ -69,12 +76,13 @@ export const unproven: readonly Scenario[] = [
     setting: { nodes: 3, names: '' },
     play(stage) {
       hasLongName(stage, 'n1');
+      getsNoNotice(stage);
       diesBehindClosedPort(stage);
     },
     without: {
       rule: 'a name that was cut may be that of any node which begins so',
       replacements: one('core/lease-trace.js', 'mayBeOf(name, worker)', 'name === worker'),
-      shows: /^S[13]: /,
+      shows: /under-notice/,
     },
   },
   {
@@ -85,6 +93,7 @@ export const unproven: readonly Scenario[] = [
       for (const voter of standbys) leaveSession(stage, voter, 'n1');
       restartWorker(stage);
       stage.run(3000);
+      getsNoNotice(stage);
       diesBehindClosedPort(stage);
     },
     without: {
@@ -96,7 +105,7 @@ export const unproven: readonly Scenario[] = [
       ),
       // Its worker ends such a session when it takes the vote, which it need not get on every voter.
       inModel: keepsLeftSessions,
-      shows: /^S[13]: /,
+      shows: /under-notice/,
     },
   },
   {

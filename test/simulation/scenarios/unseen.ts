@@ -1,23 +1,8 @@
 /** With sync off a master that was not seen for long may have been at work all the same: who cannot look sees nothing (I21). */
-import { ballotIsNoSign } from './between-looks.js';
 import { expectDead, resetVotes, seemsDead, takesNobody } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import { stopsStreaming } from './streams.js';
-
-/** A session that is gone after lease_ttl passes for one that ended by its silence. */
-const anyEnd = one('core/lease-trace.js', '&& trace.seenAt >= lastWordAt(k, trace.saidAt, silentSince)', '');
-
-/** What was said on a voter while a worker could not look there counts as not said. */
-export const silenceIsSilence = [
-  ...one(
-    'core/votes/lease.js',
-    ', ...links.map((link) => (link === undefined ? k.now : missedOn(k, link)))',
-    '',
-  ),
-  ...anyEnd,
-];
-
-const noLastLook = one('core/lease-trace.js', 'return trace.seenAt < at ? at : null;', 'return null;');
+import { noNotice, noticeUnheeded, noWait, rivalsUnawaited, silenceProves } from './waits.js';
 
 export const unseen: readonly Scenario[] = [
   {
@@ -35,11 +20,7 @@ export const unseen: readonly Scenario[] = [
       stage.untilAnyMaster(['n2', 'n3']);
       stage.run(2000);
     },
-    without: {
-      rule: 'what was said on a voter while a worker could not look there is no silence',
-      replacements: silenceIsSilence,
-      shows: /^S[13]: |n1 is dead/,
-    },
+    without: silenceProves,
   },
   {
     name: 'I21 a standby that was started while it was cut off is back just after who was elected is cut off',
@@ -63,12 +44,7 @@ export const unseen: readonly Scenario[] = [
       expectDead(stage, 'n2', 'promoting');
       stage.run(20_000);
     },
-    without: {
-      rule: 'what was said on a voter while a worker could not look there is no silence',
-      // The ballot of that one is new here, too: that alone would be enough.
-      replacements: [...silenceIsSilence, ...ballotIsNoSign],
-      shows: /^S[13]: |n2 is dead/,
-    },
+    without: rivalsUnawaited,
   },
   {
     name: 'I21 a standby suspects a master that it cannot reach, and who is elected meanwhile is cut off',
@@ -109,13 +85,12 @@ export const unseen: readonly Scenario[] = [
       stage.run(2000);
     },
     without: {
-      rule: 'no lease fits between two looks at a voter',
+      ...silenceProves,
+      // Looks at that pace would do.
       replacements: [
-        ...silenceIsSilence,
-        ...noLastLook,
+        ...silenceProves.replacements,
         ...one('core/links.js', 'Math.min(leaseTtlMs * 0.4, ', 'Math.max(0 * leaseTtlMs, '),
       ],
-      shows: /^S[13]: |n1 is dead/,
     },
   },
   {
@@ -130,11 +105,6 @@ export const unseen: readonly Scenario[] = [
       server.replayDelayMs = 0;
       stage.powerOff('n1');
       stage.untilMaster('n2', 34_000);
-    },
-    without: {
-      rule: 'voters are looked at while an election takes long',
-      replacements: one('core/election/election.js', 'watchOthers(k, turn, e);', ''),
-      shows: /n2 is master/,
     },
   },
   {
@@ -157,16 +127,11 @@ export const unseen: readonly Scenario[] = [
       stage.untilAnyMaster(['n2', 'n3']);
       stage.run(2000);
     },
-    without: {
-      rule: 'a session that was seen while its worker could still say something has not ended by its silence',
-      // The last look before that end would find out by itself, if it came in time.
-      replacements: [...anyEnd, ...noLastLook],
-      shows: /^S[13]: |n1 is dead/,
-    },
+    without: noticeUnheeded,
   },
   {
     name: 'I21 a master falls silent for good, and its sessions end by their silence',
-    why: 'a last look at each of them has shown that nothing was said, so T is counted from the last word',
+    why: 'the notices to it have run out by the time that T has',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       stage.run(3000);
@@ -174,8 +139,8 @@ export const unseen: readonly Scenario[] = [
       stage.untilMaster('n2', 17_000);
     },
     without: {
-      rule: 'a voter is looked at once more before the session of a silent master there ends',
-      replacements: noLastLook,
+      rule: 'notice is given while T is still running',
+      replacements: noNotice,
       shows: /n2 is master/,
     },
   },
@@ -201,14 +166,7 @@ export const unseen: readonly Scenario[] = [
       stage.powerOff('n1');
       stage.run(45_000);
     },
-    without: {
-      rule: 'what the worker of a new master said before its row was known counts as a sight of it',
-      replacements: [
-        ...one('core/lease-trace.js', 'if (isOther)', 'if (false)'),
-        ...one('core/lease-trace.js', 'k.seenByPeerAt = k.now;', ';'),
-      ],
-      shows: /^S[13]: |is dead/,
-    },
+    without: { ...silenceProves, replacements: noWait },
   },
   {
     name: 'I21 an epoch that was fought for in vain is fought for again, by another one that seems dead then',
@@ -245,7 +203,7 @@ export const unseen: readonly Scenario[] = [
       replacements: [
         ...one('core/links.js', 'observation.ballot !== link.foughtFor', 'false'),
         // Its voters are down for a while, which would hide the mistake.
-        ...one('core/links.js', 'link.missedUntil === k.now', 'false'),
+        ...one('core/links.js', '|| isAfterGap', ''),
       ],
       shows: /^S[13]: /,
     },

@@ -3,6 +3,7 @@ import { expectDead, leaveSession, resetVotes, seemsDead, takesNobody } from './
 import { killWorkerAndGuard, withoutGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 import { stopsStreaming } from './streams.js';
+import { noWait, sightsAlone } from './waits.js';
 
 export const votes: readonly Scenario[] = [
   {
@@ -171,7 +172,7 @@ export const votes: readonly Scenario[] = [
     },
     without: {
       rule: 'with sync off an election waits for T unless the master certainly knows that it lost its votes',
-      replacements: one('core/election/voting.js', 'if (k.now < silentAt) {', 'if (false) {'),
+      replacements: noWait,
       shows: /^S1: |n1 is dead/,
     },
   },
@@ -196,9 +197,8 @@ export const votes: readonly Scenario[] = [
           'k.seenByPeerAt = Math.max(k.seenByPeerAt, arrived.sentAt - Math.max(0, age));',
           '',
         ),
-        // The trace of its votes alone would do.
-        ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);', ''),
-        ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);', '{}'),
+        // The trace of its votes would do, and so would a notice.
+        ...sightsAlone,
       ],
       shows: /^S1: |n1 is dead/,
     },
@@ -225,8 +225,7 @@ export const votes: readonly Scenario[] = [
           'const silentUntil = Infinity;',
         ),
         // Without the trace of its votes nobody would wait either.
-        ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);', ''),
-        ...one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, k.now);', '{}'),
+        ...sightsAlone,
       ],
       shows: /^S1: |n1 is dead/,
     },

@@ -1,0 +1,44 @@
+/** Notices on the wire (core/votes/notice.ts): the look for them by which a vote is renewed, and the end of sessions that keep one too long. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Heed } from '../core/effects.js';
+import { isWorkerSql } from './observation.js';
+import type { SessionContext } from './session-context.js';
+import { checkPid, wordKeys } from './votes.js';
+
+/** Anybody can take any advisory lock: only those of workers count. */
+const giversSql = `from pg_locks l, pg_stat_get_activity(l.pid) a
+  where l.locktype = 'advisory' and l.objsubid = 2 and l.classid = $1::int and l.objid = $2::int and l.granted and ${isWorkerSql}`;
+
+/** As a rule nobody has that lock, and pg_locks, which stops all others who lock anything, is not read. */
+const renewSql = `select pg_backend_pid() as pid,
+  case when pg_try_advisory_xact_lock($1::int, $2::int) then false else exists (select ${giversSql}) end as found`;
+
+/** A superuser's session can be ended by a superuser alone: such a notice stays until it is taken back. */
+const endSql = `select pg_terminate_backend(a.pid) ${giversSql}
+  and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = a.usesysid
+    and (me.rolsuper or not theirs.rolsuper and (pg_has_role(theirs.oid, 'usage') or pg_has_role('pg_signal_backend', 'usage'))))`;
+
+/** Of 2 ms. Whose session was ended is back with its notice after ten at the earliest. */
+const endLooks = 5;
+
+/** Has another worker a notice to this one on that server? */
+export async function isUnderNotice(session: SessionContext, heed: Exclude<Heed, 'no'>): Promise<boolean> {
+  const keys = wordKeys(session, 'notice', session.ownName);
+  if (!(await findsNotice(session, keys))) return false;
+  if (heed === 'ask' || (await session.client.query(endSql, keys)).rowCount === 0) return true;
+  for (let look = 0; look < endLooks; look++) {
+    await delay(2);
+    if (!(await findsNotice(session, keys))) return false;
+  }
+  return true;
+}
+
+async function findsNotice(session: SessionContext, values: [number, number]): Promise<boolean> {
+  const { rows } = await session.client.query<{ pid: number; found: boolean }>({
+    name: 'renew',
+    text: renewSql,
+    values,
+  });
+  checkPid(session, rows[0]?.pid ?? -1);
+  return rows[0]?.found !== false;
+}

@@ -1,0 +1,115 @@
+/** A notice to a master on a real voter, without workers: who finds it, when it is gone, and who may end it (I21). */
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import type { Command, Heed } from '../../src/core/effects.js';
+import { until } from '../../src/testbed/until.js';
+import { RegistryServers } from '../support/registry-servers.js';
+import { VoteSession } from '../support/vote-session.js';
+
+const servers = new RegistryServers();
+const open: VoteSession[] = [];
+const renew: Command = { kind: 'renew' };
+
+/** On a standby, as most voters are. */
+async function sessionOf(worker: string, role = 'postgres'): Promise<VoteSession> {
+  const session = await new VoteSession(worker).opened(servers.get('n2').conninfo(role));
+  open.push(session);
+  return session;
+}
+
+async function leaves(session: VoteSession, noticeTo: string | null): Promise<boolean> {
+  const answer = await session.answer({ kind: 'release', resigns: false, noticeTo });
+  return answer.kind === 'released' && answer.hasNotice;
+}
+
+async function isUnderNotice(session: VoteSession, heed: Heed = 'ask', command: Command = renew) {
+  const event = await session.ask(command, heed);
+  assert.ok(event.kind === 'answer', JSON.stringify(event));
+  return event.underNotice;
+}
+
+const locks = () =>
+  servers
+    .get('n2')
+    .query<{ classid: number; objid: number }>(
+      `select classid, objid from pg_locks where locktype = 'advisory'`,
+    );
+
+before(async () => {
+  await servers.create(['n1', 'n2']);
+  await servers.master.query('create role watcher login in role pg_monitor');
+  await servers.untilStreaming('n2');
+  await until(
+    'the standby has the role',
+    async () => (await servers.get('n2').query(`select from pg_roles where rolname = 'watcher'`)).length > 0,
+  );
+});
+afterEach(async () => {
+  for (const session of open.splice(0)) await session.end();
+  await until('no lock is left', async () => (await locks()).length === 0);
+});
+after(() => servers.remove());
+
+test('the node that it is to finds it with any command, until it is taken back; others do not', async () => {
+  const [master, giver, other] = [await sessionOf('n1'), await sessionOf('n2'), await sessionOf('n3')];
+  assert.equal(await isUnderNotice(master), false);
+  assert.equal(await leaves(giver, 'n1'), true);
+  assert.equal(await isUnderNotice(master, 'ask', { kind: 'try-vote', nodes: [] }), true);
+  assert.equal(await isUnderNotice(master), true);
+  assert.equal(await isUnderNotice(master, 'ask', { kind: 'read-wish' }), true);
+  assert.equal(await isUnderNotice(master, 'no', { kind: 'read-wish' }), undefined);
+  assert.equal(await isUnderNotice(other), false);
+  assert.equal(await leaves(giver, null), false);
+  assert.equal(await isUnderNotice(master), false);
+});
+
+test('it outlasts a try in vain, and the vote takes its place', async () => {
+  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2')];
+  assert.equal(await master.isGranted(), true);
+  await leaves(giver, 'n1');
+  assert.equal(await giver.isGranted(), false);
+  assert.equal(await isUnderNotice(master), true);
+  await leaves(master, null);
+  assert.equal(await giver.isGranted(), true);
+  assert.equal((await locks()).length, 1, 'the vote alone');
+  assert.equal(await leaves(giver, 'n1'), true);
+  assert.equal(await isUnderNotice(master), true);
+});
+
+test('it has no gap while its session gives everything else back, again and again', async () => {
+  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2')];
+  await leaves(giver, 'n1');
+  for (let round = 0; round < 300; round++)
+    assert.deepEqual(await Promise.all([leaves(giver, 'n1'), isUnderNotice(master)]), [true, true]);
+});
+
+test('one that stays is ended with its session', async () => {
+  const [master, giver] = [await sessionOf('n1', 'watcher'), await sessionOf('n2', 'watcher')];
+  await leaves(giver, 'n1');
+  await until('it is gone', async () => (await isUnderNotice(master, 'end')) === false);
+  assert.equal((await giver.ask(renew)).kind, 'session-lost');
+});
+
+test('one that may not be ended stays, and costs no session', async () => {
+  const [master, giver] = [await sessionOf('n1', 'watcher'), await sessionOf('n2')];
+  await leaves(giver, 'n1');
+  assert.equal(await isUnderNotice(master, 'end'), true);
+  await leaves(giver, null);
+  assert.equal(await isUnderNotice(master, 'end'), false);
+});
+
+test('the same lock in the session of a client is none, and where that one has it alone no notice is given', async () => {
+  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2')];
+  await leaves(giver, 'n1');
+  const [lock] = await locks();
+  await leaves(giver, null);
+  const stranger = await servers.get('n2').connect('stranger');
+  try {
+    await stranger.query('select pg_advisory_lock($1::int, $2::int)', [lock?.classid, lock?.objid]);
+    assert.equal(await isUnderNotice(master, 'end'), false);
+    assert.equal(await leaves(giver, 'n1'), false);
+    await stranger.query('select 1');
+  } finally {
+    await stranger.end();
+  }
+});
