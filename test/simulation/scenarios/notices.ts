@@ -179,12 +179,12 @@ export const notices: readonly Scenario[] = [
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       fallsSilent(stage);
-      stage.untilMaster('n2', 18_000);
+      stage.untilDecision('n2', 'master-ready', 17_000);
     },
     without: {
       rule: 'a notice goes on where a vote is given back',
       replacements: one('core/votes/notice.js', 'else if (link.notice?.to !== to)', 'else'),
-      shows: /n2 is master/,
+      shows: /master-ready/,
     },
   },
 ];
