@@ -78,6 +78,8 @@ export class Host implements Machine {
   readonly mistakes = new Set<Mistake>();
   /** Does fencing_command succeed? */
   hookWorks = true;
+  /** How long a fresh copy takes; null = as the seed says. */
+  copyMs: number | null = null;
   /** On that server its tries for the vote fail after the lock is taken. */
   triesFailOn: string | null = null;
   listensTo: string | null = null;

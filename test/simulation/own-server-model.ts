@@ -156,7 +156,7 @@ export class OwnServerModel implements OwnServer {
         wait(60_000);
       };
       const copy = (why: string) => {
-        this.#later(world.random.between(1000, 20_000), () => {
+        this.#later(this.#host.copyMs ?? world.random.between(1000, 20_000), () => {
           if (!usable()) return fail('the copy broke off');
           server.branch = upstream.branch;
           server.end = upstream.end;

@@ -17,6 +17,7 @@ import {
   scheduleOperators,
 } from './operators.js';
 import { Random } from './random.js';
+import { neverLeads } from './scenarios/setting.js';
 import { holds } from './wal.js';
 import { bringBack } from './witness-faults.js';
 
@@ -102,6 +103,7 @@ export function run(options: RunOptions): RunResult {
     server.clientsNotify = clientsNotify;
     server.recovery.readsArchive = readsArchive;
   }
+  if (options.topology === undefined) drawPriorities(cluster, new Random(seed, 8));
   options.prepare?.(cluster);
   const random = new Random(seed, 3);
   const failoverMs = failoverTimeMs({ ...topology.settings, name: '', seed: 1 });
@@ -137,6 +139,12 @@ export function run(options: RunOptions): RunResult {
     simulatedMs: cluster.world.now,
     cluster,
   };
+}
+
+/** In one cluster of five some standbys, or all, may never lead. */
+function drawPriorities({ hosts }: Cluster, random: Random): void {
+  if (!random.chance(0.2)) return;
+  for (const host of hosts.slice(random.integer(1, hosts.length - 1))) neverLeads(host);
 }
 
 /** A few bursts, close to each other or not; before one of them often a long time in which nothing happens. */

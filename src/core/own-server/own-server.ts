@@ -17,8 +17,8 @@ import type { Keeper, Role } from '../state.js';
 import { due, note, type Turn } from '../turn.js';
 import { failoverTimeMs, holdNames, pollDeadlineMs } from '../types.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../votes/lease.js';
-import { leadsAnotherByItsName, votesAnotherByItsName } from '../votes/same-voter.js';
-import { watchVoters } from '../watch/looking.js';
+import { votesAnotherByItsName } from '../votes/same-voter.js';
+import { watchWithoutServer } from '../watch/looking.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
 import { enterRejoin, growingPauseMs, lookAnew } from './rejoin.js';
 
@@ -86,9 +86,7 @@ function back(k: Keeper, turn: Turn, wasMaster: boolean): void {
 
 export function decideDown(k: Keeper, turn: Turn, role: Down): void {
   const link = ownLink(k);
-  // The others are looked at all the while: who is master may have changed when this server comes back.
-  // Not by a namesake of the master: its looks would pass for that one's.
-  if (!leadsAnotherByItsName(k)) watchVoters(k, turn, link);
+  watchWithoutServer(k, turn);
   if (role.server === 'retiring' || role.server === 'starting') return;
   if (isHandingOver(role)) return afterHandover(k, turn, decideHandoverStop(k, turn, role));
   if (role.server === 'retire-again') {

@@ -9,6 +9,7 @@ import { due, note, type Turn } from '../turn.js';
 import { isOnThisHistory } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
 import { followConninfo } from '../watch/following.js';
+import { watchWithoutServer } from '../watch/looking.js';
 
 type Rejoining = Extract<Role, { kind: 'rejoining' }>;
 
@@ -100,6 +101,7 @@ export function tellingOf({
 
 /** After a failed rejoin the server is looked at anew; the growing pause has passed. */
 export function decideRejoin(k: Keeper, turn: Turn, role: Rejoining): void {
+  watchWithoutServer(k, turn);
   if (!Number.isFinite(role.pausedUntil) || !due(k, turn, role.pausedUntil)) return;
   if (linkOf(k, k.settings.name)?.session === 'open') k.role = { kind: 'starting' };
   else k.role = { kind: 'down', wasMaster: false, since: k.now, server: 'crashed', retryAt: k.now, tries: 0 };

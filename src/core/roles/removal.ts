@@ -66,9 +66,9 @@ function hasBootedAsPromoted(obs: Observation): boolean {
   );
 }
 
-/** Until a majority shows the removal, those who have not got it may need the vote of this server: one that is down is brought up as ever. */
+/** Until a majority shows the removal, those who have not got it may need the vote of this server: one that is down or is being remade is brought up as ever. */
 function mayBeMissed(k: Keeper): boolean {
-  return k.role.kind === 'down' && !isRemovalOnMajority(k);
+  return (k.role.kind === 'down' || k.role.kind === 'rejoining') && !isRemovalOnMajority(k);
 }
 
 function isRemovalOnMajority(k: Keeper): boolean {

@@ -1,11 +1,18 @@
 /** Looking at the others all the while: in the rhythm of the heartbeat, and more often where the master's worker is overdue. */
 
-import { heartbeatMs, observe } from '../links.js';
+import { heartbeatMs, observe, ownLink } from '../links.js';
 import type { Keeper, Link } from '../state.js';
 import { due, type Turn } from '../turn.js';
 import { noticeLookAt } from '../votes/notice.js';
+import { leadsAnotherByItsName } from '../votes/same-voter.js';
 
-/** `except`: the own link of a worker whose server is down. */
+/** While the own server is down or is being remade: who is master may have changed when it is back. */
+export function watchWithoutServer(k: Keeper, turn: Turn): void {
+  // Not by a namesake of the master: its looks would pass for that one's.
+  if (!leadsAnotherByItsName(k)) watchVoters(k, turn, ownLink(k));
+}
+
+/** `except`: the own link, where that server is looked at in another way or not at all. */
 export function watchVoters(k: Keeper, turn: Turn, except: Link | null = null): void {
   const everyMs = heartbeatMs(k);
   for (const link of k.links.values()) {

@@ -114,7 +114,7 @@ export const namesakes: readonly Scenario[] = [
     },
     without: {
       rule: 'beside a dead server a worker is silent while another one leads under its name',
-      replacements: one('core/own-server/own-server.js', 'if (!leadsAnotherByItsName(k))', 'if (true)'),
+      replacements: one('core/watch/looking.js', 'if (!leadsAnotherByItsName(k))', 'if (true)'),
       shows: /^L1: /,
     },
   },

@@ -23,6 +23,7 @@ import { lateWords } from './late-words.js';
 import { leftSessions } from './left-sessions.js';
 import { liveness } from './liveness.js';
 import { locks } from './locks.js';
+import { longCopies } from './long-copies.js';
 import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
 import { namesakes } from './namesakes.js';
@@ -122,6 +123,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   resignations,
   'last-looks': lastLooks,
   notices,
+  'long-copies': longCopies,
   namesakes,
   unresigned,
   'former-namesakes': formerNamesakes,

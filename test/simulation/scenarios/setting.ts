@@ -2,7 +2,7 @@
 import type { CoreSettings } from '../../../src/core/types.js';
 import { defaultSettings } from '../../support/core-state.js';
 import { Cluster } from '../cluster.js';
-import type { WorkerClass } from '../host.js';
+import type { Host, WorkerClass } from '../host.js';
 
 export interface Setting {
   readonly nodes: number;
@@ -34,9 +34,13 @@ export function clusterOf(
   const cluster = new Cluster(topology, seed, workerClass, recording);
   for (const host of cluster.hosts) {
     if (onlyOnMaster && host.name !== 'n1') host.server.alterSystem({ userNames: '' });
-    if (!neverMaster.includes(host.name)) continue;
-    host.settings = { ...host.settings, priority: 0 };
-    host.server.alterSystem({ priority: 0 });
+    if (neverMaster.includes(host.name)) neverLeads(host);
   }
   return cluster;
+}
+
+/** Priority 0, in its files. */
+export function neverLeads(host: Host): void {
+  host.settings = { ...host.settings, priority: 0 };
+  host.server.alterSystem({ priority: 0 });
 }
