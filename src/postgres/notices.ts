@@ -9,9 +9,8 @@ import { checkPid, wordKeys } from './votes.js';
 const giversSql = `from pg_locks l, pg_stat_get_activity(l.pid) a
   where l.locktype = 'advisory' and l.objsubid = 2 and l.classid = $1::int and l.objid = $2::int and l.granted and ${isWorkerSql}`;
 
-/** As a rule nobody has that lock, and pg_locks, which stops all others who lock anything, is not read. */
-const renewSql = `select pg_backend_pid() as pid,
-  case when pg_try_advisory_xact_lock($1::int, $2::int) then false else exists (select ${giversSql}) end as found`;
+/** A try for that lock would be cheaper, and miss a notice in another database (P4). */
+const renewSql = `select pg_backend_pid() as pid, exists (select ${giversSql}) as found`;
 
 /** A superuser's session can be ended by a superuser alone: such a notice stays until it is taken back. */
 const endSql = `select pg_terminate_backend(a.pid) ${giversSql}

@@ -27,6 +27,7 @@ export type Mistake =
   | 'rejoin-blind'
   | 'handover-unmarked'
   | 'standby-made-master'
+  | 'notices-by-database'
   | 'holders-uncounted'
   | 'left-sessions-stay'
   | 'error-keeps-session'

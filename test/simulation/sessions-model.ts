@@ -126,7 +126,7 @@ class Kept {
     session.idleSince = this.#host.world.now;
     session.watchIdle();
     this.#answer = this.#withMemory(answer);
-    if (answer !== null) this.#underNotice = isUnderNotice(session, answer, pending.heed);
+    if (answer !== null) this.#underNotice = isUnderNotice(session, this.#host, answer, pending.heed);
     this.connection.send(1, this.#answered);
   };
 

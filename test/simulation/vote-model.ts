@@ -61,11 +61,17 @@ function isInForce({ server, configuration }: Session): boolean {
 }
 
 /** With the last statement of a command, where PostgreSQL is asked by one more. Undefined = not looked for. */
-export function isUnderNotice({ server, owner }: Session, answer: Answer, heed: Heed): boolean | undefined {
+export function isUnderNotice(
+  { server, owner, database }: Session,
+  host: Host,
+  answer: Answer,
+  heed: Heed,
+): boolean | undefined {
   if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return undefined;
   let stays = false;
   for (const giver of server.sessions) {
     if (giver.noticeTo !== owner) continue;
+    if (giver.database !== database && host.mistakes.has('notices-by-database')) continue;
     if (heed === 'end') server.endSession(giver, 'planned-stop', 'ended for its notice');
     else stays = true;
   }

@@ -8,7 +8,7 @@ import type { Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
 /** Something between that worker and that voter has another database under the name of the registry. */
-function landsInOtherDatabase(stage: Stage, worker: string, voter: string): void {
+export function landsInOtherDatabase(stage: Stage, worker: string, voter: string): void {
   const server = stage.server(voter);
   const accept = server.accept.bind(server);
   server.accept = (connection, kind, database, answer) =>

@@ -53,6 +53,7 @@ import type { Scenario } from './scenario.js';
 import { secondClaims } from './second-claims.js';
 import { settings } from './settings.js';
 import { slowReplay } from './slow-replay.js';
+import { staleNotices } from './stale-notices.js';
 import { staleSenders } from './stale-senders.js';
 import { stops } from './stops.js';
 import { switchedOff } from './switched-off.js';
@@ -124,6 +125,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'last-looks': lastLooks,
   notices,
   'long-copies': longCopies,
+  'stale-notices': staleNotices,
   namesakes,
   unresigned,
   'former-namesakes': formerNamesakes,
