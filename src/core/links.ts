@@ -247,6 +247,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.openedAt = k.now;
     link.resigned = false;
     link.notice = null;
+    link.trace = null;
     link.failure = null;
     link.startingSince = null;
     link.obsAt = Number.NEGATIVE_INFINITY;

@@ -1,7 +1,8 @@
 /** Sync off: notices that the master does not find, and notices that come back though it is there (I21, I26). */
 import { mistakenly } from '../mutation.js';
+import { isFull } from './circumstances.js';
 import { landsInOtherDatabase } from './locks.js';
-import { type Scenario } from './scenario.js';
+import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { renewsAndIsReset, untilWordOf } from './words.js';
 
@@ -12,6 +13,28 @@ function hasNotice(stage: Stage, giver: string, voter: string): boolean {
 }
 
 export const staleNotices: readonly Scenario[] = [
+  {
+    name: 'I26 whoever has given notice is refused by its own server, and looks at nobody',
+    why: 'what it saw in a session that the master has ended is no reason for a notice in the next',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.host('n1').stallWorker();
+      stage.until('n2 has given notice', () => hasNotice(stage, 'n2', 'n3'), 15_000);
+      isFull(stage, 'n2', 30_000);
+      const server = stage.server('n2');
+      for (const session of server.sessions)
+        if (session.owner === 'n2') server.endSession(session, 'speaks', 'out of memory');
+      stage.run(100);
+      stage.host('n1').resumeWorker();
+      stage.run(2000);
+      stage.never('the notice is back', 20_000, () => hasNotice(stage, 'n2', 'n3'));
+    },
+    without: {
+      rule: 'a new session gives notice only by a look of its own',
+      replacements: one('core/links.js', 'link.trace = null;', ''),
+      shows: /the notice is back/,
+    },
+  },
   {
     name: 'I21 a notice is given in another database than the master renews its vote in',
     why: 'PostgreSQL keeps the same key apart in each database',
