@@ -5,9 +5,10 @@ import { isWorkerSql } from './observation.js';
 import type { SessionContext } from './session-context.js';
 import { checkPid, wordKeys } from './votes.js';
 
-/** Anybody can take any advisory lock: only those of workers count. */
+/** Anybody can take any advisory lock: only those of workers count. That of a prepared transaction has no pid, and null asks for every session. */
 const giversSql = `from pg_locks l, pg_stat_get_activity(l.pid) a
-  where l.locktype = 'advisory' and l.objsubid = 2 and l.classid = $1::int and l.objid = $2::int and l.granted and ${isWorkerSql}`;
+  where l.locktype = 'advisory' and l.objsubid = 2 and l.classid = $1::int and l.objid = $2::int and l.granted
+    and a.pid = l.pid and ${isWorkerSql}`;
 
 /** A try for that lock would be cheaper, and miss a notice in another database (P4). */
 const renewSql = `select pg_backend_pid() as pid, exists (select ${giversSql}) as found`;
