@@ -131,10 +131,9 @@ function isNeverSilent(k: Keeper, oldMaster: string): boolean {
 
 /**
  * Silence proves nothing: this worker may have missed words. As a rule its notices have run out by now; else the votes are kept until no lease can
- * be left. Voters that an operator's word goes on with are no majority of that lease, and can prove nothing.
+ * be left.
  */
 function awaitProof(k: Keeper, turn: Turn, e: Election, oldMaster: string): boolean {
-  if (isForced(k)) return false;
   const until = leaseOverAt(k, oldMaster);
   if (due(k, turn, until)) {
     if (!e.sent.delete('outwaits')) return false;

@@ -162,7 +162,9 @@ export function leaseOverAt(k: Keeper, name: string | null): number {
     const byVote = (link.vote?.grantedAt ?? k.now) + failoverTimeMs(k.settings);
     return name === null ? byVote : Math.min(byVote, noticeEndsAt(k, link, name));
   });
-  return ends.sort((a, b) => a - b)[neededVotes(k) - 1] ?? Number.POSITIVE_INFINITY;
+  // Those that an operator's word goes on with are no majority of that lease: it may rest on any one of them.
+  const needed = Math.max(neededVotes(k), isForced(k) ? ends.length : 0);
+  return ends.sort((a, b) => a - b)[needed - 1] ?? Number.POSITIVE_INFINITY;
 }
 
 /** Takes in the answer to a try. */

@@ -13,7 +13,7 @@ function takeBack(stage: Stage, ...names: readonly string[]): void {
 }
 
 /** What is lost or overtaken is what they accept: only the given rules are judged, until the judge is called back. */
-function acceptsAnyLoss(stage: Stage, judged: readonly string[] = ['S1']): () => void {
+export function acceptsAnyLoss(stage: Stage, judged: readonly string[] = ['S1']): () => void {
   const { watcher } = stage.cluster;
   const violate = watcher.violate.bind(watcher);
   watcher.violate = (rule, what) => {

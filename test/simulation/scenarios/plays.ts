@@ -35,6 +35,7 @@ import { oldMarks } from './old-marks.js';
 import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
+import { otherMajorities } from './other-majorities.js';
 import { otherRows } from './other-rows.js';
 import { otherTtl } from './other-ttl.js';
 import { outlivedPromises } from './outlived.js';
@@ -109,6 +110,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   deposed,
   ballots,
   'newer-rows': newerRows,
+  'other-majorities': otherMajorities,
   'other-rows': otherRows,
   'other-ttl': otherTtl,
   'switched-off': switchedOff,
