@@ -47,7 +47,7 @@ export function startElection(
     byOperator: false,
     lossAccepted: false,
     holdProven: false,
-    leaseIsOver: false,
+    leaseIsOverBy: null,
     rivalsUntil: Number.NEGATIVE_INFINITY,
     sent: new Set(),
     writtenLsn: null,

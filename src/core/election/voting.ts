@@ -99,13 +99,18 @@ function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Vo
  */
 export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   const { oldMaster } = e;
-  if (e.leaseIsOver || e.cause === 'claim' || oldMaster === null || oldMaster === k.settings.name)
+  if (
+    e.leaseIsOverBy === k.registry ||
+    e.cause === 'claim' ||
+    oldMaster === null ||
+    oldMaster === k.settings.name
+  )
     return false;
   if (k.registry === null || (k.registry.syncNeeded > 0 && !e.lossAccepted)) return false;
   // That it has let go may rest on a vote that was reset since: asked again when every vote has answered. Only a wait stays true.
   if (hasLetGo(k, e, oldMaster)) return false;
   if (awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster)) return true;
-  e.leaseIsOver = k.registry.syncNeeded === 0;
+  if (k.registry.syncNeeded === 0) e.leaseIsOverBy = k.registry;
   return false;
 }
 

@@ -1,8 +1,26 @@
 /** The lease of a former master where the election goes by other voters than that lease, or by an operator's word (I21). */
+import { Connection } from '../network.js';
 import { acceptsAnyLoss } from './by-hand.js';
-import { resetVotes, writesOn } from './circumstances.js';
+import { removeNode, resetVotes, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+import { pausesReplay } from './streams.js';
 import { untilWordOf } from './words.js';
+
+/** Somebody has that lock. Returns what ends that. */
+function keepsVote(stage: Stage, name: string): () => void {
+  const server = stage.server(name);
+  const connection = new Connection(stage.cluster.network, stage.host(name), server.machine);
+  let giveBack = () => {};
+  stage.endSessionOn(name, 'n1');
+  server.accept(connection, 'client', 'app', (session) => {
+    if (typeof session === 'string') return;
+    server.locks.set(session.database, session);
+    session.locked = true;
+    giveBack = () => server.unlock(session);
+  });
+  return () => giveBack();
+}
 
 export const otherMajorities: readonly Scenario[] = [
   {
@@ -29,6 +47,45 @@ export const otherMajorities: readonly Scenario[] = [
         'core/election/voting.js',
         '= leaseOverAt(k, oldMaster)',
         '= isForced(k) ? 0 : leaseOverAt(k, oldMaster)',
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 two voters were removed by rows that the candidate replays only when it has waited for the lease',
+    why: 'its notices have run out on a majority of the voters of before',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      const goOn = ['n2', 'n3', 'n4', 'n5'].map((name) => pausesReplay(stage.server(name)));
+      stage.cut('n2', ['n1', 'n3', 'n4', 'n5']);
+      removeNode(stage, 'n5');
+      removeNode(stage, 'n4');
+      stage.until('three voters are left', () => stage.row('n1').voters.length === 3);
+      stage.run(1000);
+      stage.cut('n1', ['n4', 'n5']);
+      resetVotes(stage, 'n1', ['n4', 'n5']);
+      stage.heal('n2', ['n4', 'n5']);
+      // The notices are given; nobody is elected without the vote of n2.
+      const giveBack = keepsVote(stage, 'n2');
+      stage.run(30_000);
+      untilWordOf(stage, 'n1', 'n3');
+      stage.cut('n1', 'n3');
+      resetVotes(stage, 'n1', ['n3']);
+      stage.heal('n2', 'n3');
+      stage.run(1000);
+      stage.at('n2', 'votes-held', () => {
+        for (const go of goOn.slice(0, 2)) stage.cluster.world.after(5, go);
+      });
+      giveBack();
+      writesOn(stage, ['n1', 'n2'], 25_000);
+      for (const go of goOn.slice(2)) go();
+    },
+    without: {
+      rule: 'a wait for the lease holds for the row that it went by',
+      replacements: one(
+        'core/election/voting.js',
+        'e.leaseIsOverBy === k.registry',
+        'e.leaseIsOverBy !== null',
       ),
       shows: /^S1: /,
     },

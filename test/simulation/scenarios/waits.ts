@@ -28,7 +28,7 @@ export const rivalsByOwnTtl = one(
 export const remembersLetGo = one(
   'core/election/voting.js',
   'if (hasLetGo(k, e, oldMaster))',
-  'if ((e.leaseIsOver = hasLetGo(k, e, oldMaster)))',
+  'if (hasLetGo(k, e, oldMaster) && (e.leaseIsOverBy = k.registry))',
 );
 
 /** Nobody gives notice. */
