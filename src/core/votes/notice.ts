@@ -80,6 +80,8 @@ export function ingestNotice(k: Keeper, turn: Turn, { voter, answer }: Arrived):
 export function noticeEndsAt(k: Keeper, { notice }: Link, name: string): number {
   if (notice?.to !== name || notice.givenAt === null) return Number.POSITIVE_INFINITY;
   const { givenAt, lastWordAt } = notice;
+  // With sync in effect its server goes on for T, so the clock of the voter would be the only proof.
+  if (k.registry?.syncNeeded !== 0) return givenAt + failoverTimeMs(k.settings);
   const byLastWord = Math.min(lastWordAt ?? givenAt, givenAt) + failoverTimeMs(k.settings);
   return Math.max(byLastWord, givenAt + leaseTtlOfMasterMs(k));
 }

@@ -90,4 +90,33 @@ export const otherMajorities: readonly Scenario[] = [
       shows: /^S1: /,
     },
   },
+  {
+    name: 'I21 a loss is accepted, the worker of the master stands still, and the clock of a voter is set forward',
+    why: 'with sync in effect its server goes on for T, not for lease_ttl',
+    setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      acceptsAnyLoss(stage);
+      stage.cut('n2', ['n1', 'n3']);
+      stage.run(25_000);
+      untilWordOf(stage, 'n1', 'w1');
+      stage.cut('n1', 'w2');
+      stage.run(20_000);
+      stage.server('n2').operatorWord = true;
+      stage.run(5000);
+      untilWordOf(stage, 'n1', 'w1');
+      stage.cut('n1', 'w1');
+      stage.server('w1').clock.jump(60_000);
+      stage.run(4000);
+      stage.host('n1').stallWorker();
+      writesOn(stage, ['n1', 'n2'], 40_000, () => stage.isMaster('n2'));
+      stage.untilMaster('n2');
+      writesOn(stage, ['n1', 'n2'], 1000);
+      stage.server('n2').operatorWord = null;
+    },
+    without: {
+      rule: 'with sync in effect a notice lasts for T',
+      replacements: one('core/votes/notice.js', 'k.registry?.syncNeeded !== 0', 'false'),
+      shows: /^S1: /,
+    },
+  },
 ];
