@@ -3,7 +3,6 @@
 import type { SyncRow } from './effects.js';
 import type { Lsn } from './lsn.js';
 import type { Confirmation } from './master-state.js';
-import type { Registry } from './types.js';
 
 export type ElectionPhase =
   | 'gather'
@@ -55,8 +54,6 @@ export interface Election extends Confirmation {
   lossAccepted: boolean;
   /** Nothing is acknowledged here any more. */
   holdProven: boolean;
-  /** With sync off: the former master's lease was waited for, on a majority of the voters of that row. A later one may have others. */
-  leaseIsOverBy: Registry | null;
   /** Until when another one that fought for an epoch may believe in its votes. */
   rivalsUntil: number;
   sent: Set<string>;

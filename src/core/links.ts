@@ -5,7 +5,6 @@
 import type { Awaited } from './effects.js';
 import type { KeeperEvent } from './events.js';
 import { foreignReason, isForeignOn, witnessKeyOf } from './foreign-server.js';
-import { adopt, followTrace } from './lease-trace.js';
 import { newLink } from './new-keeper.js';
 import { isRowless } from './ranking.js';
 import type { Arrived, Keeper, Link } from './state.js';
@@ -19,6 +18,7 @@ import {
   type Voter,
 } from './types.js';
 import { ingestRenewal } from './votes/renewal.js';
+import { adopt, followTrace, noteMaster } from './watch/signs-of-life.js';
 
 export function linkOf(k: Keeper, name: string): Link | undefined {
   return k.links.get(name);
@@ -248,6 +248,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.resigned = false;
     link.notice = null;
     link.trace = null;
+    link.underNoticeSince = null;
     link.failure = null;
     link.startingSince = null;
     link.obsAt = Number.NEGATIVE_INFINITY;
@@ -280,17 +281,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.obsDoneAt = k.now;
     if (observation.registry !== null) adopt(k, observation.registry);
     followTrace(k, link, observation);
-    const known = k.registry;
-    if (
-      known !== null &&
-      known.master === link.voter &&
-      !observation.inRecovery &&
-      observation.registry?.epoch === known.epoch
-    ) {
-      k.seenMasterEpoch = known.epoch;
-      k.seenMasterAt = sentAt;
-      k.brokenElections = 0;
-    }
+    noteMaster(k, link, observation);
   }
   // Answered once the session itself shows them: a look before would have them set again and again.
   const names = command.kind === 'set-names' && event.answer.kind !== 'busy' ? command.names : null;

@@ -14,7 +14,7 @@ import { endPause, writeRequest } from './planned-work.js';
 import { findWal, isWord, readWish, readWord } from './questions.js';
 import { report, writeFlags, writeSync, writeVoters } from './registry.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
-import { release, tryVote } from './votes.js';
+import { release, renew, tryVote } from './votes.js';
 import { waitFor } from './waiting.js';
 import { keepOnWitness } from './witness.js';
 import { writeEpoch } from './write-epoch.js';
@@ -31,8 +31,7 @@ export async function runCommand(
       if (command.wait !== undefined) await waitFor(session, command.wait);
       return observe(session);
     case 'renew':
-      // The look for notices that follows is all of it.
-      return { kind: 'renewed' };
+      return renew(session);
     case 'try-vote':
       return tryVote(session, command.nodes);
     case 'release':

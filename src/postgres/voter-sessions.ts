@@ -5,6 +5,7 @@
 import type pg from 'pg';
 import { withKeywords } from '../core/conninfo.js';
 import type { Command, Heed, WitnessKey } from '../core/effects.js';
+import type { Answer } from '../core/events.js';
 import type { Observation } from '../core/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../ports.js';
 import { runCommand } from './commands.js';
@@ -192,7 +193,9 @@ export class PostgresVoterSessions implements VoterSessions {
 }
 
 async function runHeeding(session: SessionContext, command: Command, deadlineMs: number, heed: Heed) {
-  const answer = await runCommand(session, command, deadlineMs);
+  // The look for notices is all that a renewal takes.
+  const isLookAlone = command.kind === 'renew' && heed !== 'no';
+  const answer: Answer = isLookAlone ? { kind: 'renewed' } : await runCommand(session, command, deadlineMs);
   if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return { answer };
   return { answer, underNotice: await isUnderNotice(session, heed) };
 }

@@ -1,4 +1,4 @@
-/** The vote of a server on the session that may hold it: taken, given back, and is it still the same backend? */
+/** The vote of a server on the session that may hold it: taken, renewed, given back, and is it still the same backend? */
 import { createHash } from 'node:crypto';
 import type { Command } from '../core/effects.js';
 import type { Answer } from '../core/events.js';
@@ -11,6 +11,12 @@ export function checkPid(session: SessionContext, pid: number): void {
   session.backendPid ??= pid;
   if (session.backendPid !== pid)
     throw new CommandError('speaks', 'the backend changed under the session; connect without a pooler');
+}
+
+export async function renew(session: SessionContext): Promise<Answer> {
+  const { rows } = await session.client.query<{ pid: number }>('select pg_backend_pid() as pid');
+  checkPid(session, rows[0]?.pid ?? -1);
+  return { kind: 'renewed' };
 }
 
 /**

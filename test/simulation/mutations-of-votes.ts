@@ -5,7 +5,12 @@ import { noProof, noticeUnheeded, noWait, sightsAlone } from './scenarios/waits.
 export const mutationsOfVotes: readonly Mutation[] = [
   {
     name: 'a vote counts from the arrival of the answer',
-    replacements: one('core/links.js', 'ingestRenewal(k, link, sentAt,', 'ingestRenewal(k, link, k.now,'),
+    replacements: [
+      ...one('core/links.js', 'ingestRenewal(k, link, sentAt,', 'ingestRenewal(k, link, k.now,'),
+      ...noProof,
+    ],
+    hiddenBy:
+      'the proof that a lease is over, which is waited for with sync off only, and rests on this rule',
     unguarded: true,
     play: 'I1 the answer',
     caughtBy: ['S1'],

@@ -47,7 +47,6 @@ export function startElection(
     byOperator: false,
     lossAccepted: false,
     holdProven: false,
-    leaseIsOverBy: null,
     rivalsUntil: Number.NEGATIVE_INFINITY,
     sent: new Set(),
     writtenLsn: null,

@@ -94,24 +94,15 @@ function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Vo
 
 /**
  * True while the former master's lease may still run. With sync on, what that one acknowledges needs nodes that follow this one by then. With sync off
- * only its lease stops it. Judged by the newest row known; where that said that sync is in effect, once more when the row in force is known, which
- * may be the one that ended it.
+ * only its lease stops it. Judged with the votes, and from scratch once more when every vote has answered and the row in force is known: that
+ * may have ended sync or have other voters, and a resignation may have rested on a vote that was reset.
  */
 export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   const { oldMaster } = e;
-  if (
-    e.leaseIsOverBy === k.registry ||
-    e.cause === 'claim' ||
-    oldMaster === null ||
-    oldMaster === k.settings.name
-  )
-    return false;
+  if (e.cause === 'claim' || oldMaster === null || oldMaster === k.settings.name) return false;
   if (k.registry === null || (k.registry.syncNeeded > 0 && !e.lossAccepted)) return false;
-  // That it has let go may rest on a vote that was reset since: asked again when every vote has answered. Only a wait stays true.
   if (hasLetGo(k, e, oldMaster)) return false;
-  if (awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster)) return true;
-  if (k.registry.syncNeeded === 0) e.leaseIsOverBy = k.registry;
-  return false;
+  return awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster);
 }
 
 /** It has T after anybody last saw it or its worker. The votes go back meanwhile: it may be there, and ask for them. */

@@ -158,12 +158,14 @@ export function resignationsOf(k: Keeper, name: string): number {
  * were granted, or before a notice to it. Its lease_ttl may be longer than the one here, as while people change it; T is longer than any.
  */
 export function leaseOverAt(k: Keeper, name: string | null): number {
-  const ends = heldLinks(k).map((link) => {
+  const held = heldLinks(k);
+  const ends = held.map((link) => {
     const byVote = (link.vote?.grantedAt ?? k.now) + failoverTimeMs(k.settings);
     return name === null ? byVote : Math.min(byVote, noticeEndsAt(k, link, name));
   });
-  // Those that an operator's word goes on with are no majority of that lease: it may rest on any one of them.
-  const needed = Math.max(neededVotes(k), isForced(k) ? ends.length : 0);
+  // A rival may have gone by other voters, and those that an operator's word goes on with are no majority of any lease: it may rest on each one.
+  const isMajorityEnough = !isForced(k) && held.some(({ notice }) => notice?.to === name);
+  const needed = Math.max(neededVotes(k), isMajorityEnough ? 0 : held.length);
   return ends.sort((a, b) => a - b)[needed - 1] ?? Number.POSITIVE_INFINITY;
 }
 

@@ -27,7 +27,7 @@ function mayWaitForLease(k: Keeper): boolean {
   return k.now - Math.max(k.seenMasterAt, k.startedAt) >= failoverTimeMs(k.settings);
 }
 
-/** From when on a look that shows no newer word of the master's worker on that voter is a reason for notice; null = none is. */
+/** From when on a look that shows no newer word of the master's worker on that voter is a reason for notice; null = none is, as on its own server. */
 function overdueAt(k: Keeper, { trace }: Link): number | null {
   if (trace === null || trace.master !== k.registry?.master || !mayWaitForLease(k)) return null;
   return trace.saidAt + overdue * leaseTtlOfMasterMs(k);

@@ -19,19 +19,21 @@ export function noticeLookMs(settings: CoreSettings): number {
 }
 
 /**
- * Whether that command is to look for notices. It takes a statement more, which the many commands of an election and of a change do without. A
- * notice that has stayed for two of its giver's looks is of a worker that hangs or is cut off, and is ended.
+ * Whether that command is to look for notices. It takes a statement more, which the many commands of an election and of a change do without;
+ * and none is given on a node's own server. A notice that has stayed for two of its giver's looks is of a worker that hangs or is cut off, and is ended.
  */
-export function heedOf(k: Keeper, { vote, underNoticeSince }: Link, { kind }: Command): Heed {
-  if (kind === 'release' || (vote === null && kind !== 'try-vote')) return 'no';
+export function heedOf(k: Keeper, link: Link, { kind }: Command): Heed {
+  const { vote, underNoticeSince } = link;
+  if (link === k.own || kind === 'release' || (vote === null && kind !== 'try-vote')) return 'no';
   if (underNoticeSince !== null)
     return k.now - underNoticeSince < 2 * noticeLookMs(k.settings) ? 'ask' : 'end';
   const isJustRenewed = vote !== null && k.now - vote.renewedAt < leaseMarginMs(k.settings);
   return isJustRenewed && kind !== 'renew' ? 'no' : 'ask';
 }
 
-/** Takes in the answer to any command. `underNotice` is missing where it has not looked. */
-export function ingestRenewal(k: Keeper, link: Link, sentAt: number, underNotice?: boolean): void {
+/** Takes in the answer to any command. `found` is missing where it has not looked for notices. */
+export function ingestRenewal(k: Keeper, link: Link, sentAt: number, found?: boolean): void {
+  const underNotice = link === k.own ? false : found;
   if (underNotice === undefined) return;
   link.underNoticeSince = underNotice ? (link.underNoticeSince ?? k.now) : null;
   const { vote } = link;

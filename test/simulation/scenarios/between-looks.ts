@@ -74,7 +74,7 @@ export const betweenLooks: readonly Scenario[] = [
       // That row would do.
       replacements: [
         ...silenceProves.replacements,
-        ...one('core/lease-trace.js', 'k.seenByPeerAt = k.now;', ';'),
+        ...one('core/watch/signs-of-life.js', 'k.seenByPeerAt = k.now;', ';'),
       ],
     },
   },

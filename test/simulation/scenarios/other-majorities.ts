@@ -5,6 +5,7 @@ import { removeNode, resetVotes, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { pausesReplay } from './streams.js';
+import { waitsOnce } from './waits.js';
 import { untilWordOf } from './words.js';
 
 /** Somebody has that lock. Returns what ends that. */
@@ -81,12 +82,8 @@ export const otherMajorities: readonly Scenario[] = [
       for (const go of goOn.slice(2)) go();
     },
     without: {
-      rule: 'a wait for the lease holds for the row that it went by',
-      replacements: one(
-        'core/election/voting.js',
-        'e.leaseIsOverBy === k.registry',
-        'e.leaseIsOverBy !== null',
-      ),
+      rule: 'the end of a lease is proved anew by the row in force',
+      replacements: waitsOnce,
       shows: /^S1: /,
     },
   },

@@ -81,7 +81,7 @@ export const unproven: readonly Scenario[] = [
     },
     without: {
       rule: 'a name that was cut may be that of any node which begins so',
-      replacements: one('core/lease-trace.js', 'mayBeOf(name, worker)', 'name === worker'),
+      replacements: one('core/watch/signs-of-life.js', 'mayBeOf(name, worker)', 'name === worker'),
       shows: /under-notice/,
     },
   },
@@ -99,7 +99,7 @@ export const unproven: readonly Scenario[] = [
     without: {
       rule: 'of several sessions the one that was used last counts',
       replacements: one(
-        'core/lease-trace.js',
+        'core/watch/signs-of-life.js',
         'Math.min(leastMs, silentMs)',
         'Number.isFinite(leastMs) ? leastMs : silentMs',
       ),

@@ -1,18 +1,23 @@
 /** Sync off: the core without one of its waits for a lease (I21). There are two that cover each other in most plays: for silence, and for proof. */
 import { one, type Without } from './scenario.js';
 
+const bothWaits = 'awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster)';
+
 /** A master that was silent for T has no lease. */
 export const noProof = one('core/election/voting.js', ' || awaitProof(k, turn, e, oldMaster)', '');
 
 /** Whoever has a majority of the votes goes on at once. */
-export const noWait = one(
-  'core/election/voting.js',
-  'awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster)',
-  'false',
-);
+export const noWait = one('core/election/voting.js', bothWaits, 'false');
+
+/** What was waited for once is not judged again. */
+export const waitsOnce = one('core/election/voting.js', bothWaits, `!(e.isOver ||= !(${bothWaits}))`);
 
 /** What the master's worker says on the voters is no sign of life. */
-export const noTrace = one('core/lease-trace.js', 'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);', '');
+export const noTrace = one(
+  'core/watch/signs-of-life.js',
+  'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);',
+  '',
+);
 
 /** Only sights of the master's server are waited for. A mistake that the other waits cover up is made in such a core. */
 export const sightsAlone = [...noTrace, ...noProof];
@@ -28,7 +33,7 @@ export const rivalsByOwnTtl = one(
 export const remembersLetGo = one(
   'core/election/voting.js',
   'if (hasLetGo(k, e, oldMaster))',
-  'if (hasLetGo(k, e, oldMaster) && (e.leaseIsOverBy = k.registry))',
+  'if ((e.hasLetGo ||= hasLetGo(k, e, oldMaster)))',
 );
 
 /** Nobody gives notice. */

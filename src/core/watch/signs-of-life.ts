@@ -1,11 +1,20 @@
 /**
- * What a standby sees of the master's worker from outside: its session on each voter, and how long that has been silent. A word there
- * is a sign of life like a sight of the master itself. That a lease is over is never concluded from it: votes/notice.ts proves that.
+ * Signs of life of the master in a look: its server, the row of its epoch, and how long the session of its worker has been silent on each
+ * voter. That a lease is over is never concluded from them: votes/notice.ts proves that.
  */
 
-import type { Keeper, Link } from './state.js';
-import { compareRegistry, type Observation, type Registry } from './types.js';
-import { mayBeOf } from './worker-names.js';
+import type { Keeper, Link } from '../state.js';
+import { compareRegistry, type Observation, type Registry } from '../types.js';
+import { mayBeOf } from '../worker-names.js';
+
+/** Takes in a look at the master's server, where that shows it as the master of the newest epoch. */
+export function noteMaster(k: Keeper, { voter, obsAt }: Link, obs: Observation): void {
+  const { registry } = k;
+  if (registry?.master !== voter || obs.inRecovery || obs.registry?.epoch !== registry.epoch) return;
+  k.seenMasterEpoch = registry.epoch;
+  k.seenMasterAt = obsAt;
+  k.brokenElections = 0;
+}
 
 /** Takes in a look at a voter: is the master's worker there, and when did it last say something? */
 export function followTrace(k: Keeper, link: Link, obs: Observation): void {
