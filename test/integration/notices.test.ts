@@ -11,8 +11,8 @@ const open: VoteSession[] = [];
 const renew: Command = { kind: 'renew' };
 
 /** On a standby, as most voters are. */
-async function sessionOf(worker: string, role = 'postgres'): Promise<VoteSession> {
-  const session = await new VoteSession(worker).opened(servers.get('n2').conninfo(role));
+async function sessionOf(worker: string, role = 'postgres', database = 'postgres'): Promise<VoteSession> {
+  const session = await new VoteSession(worker).opened(servers.get('n2').conninfo(role), database);
   open.push(session);
   return session;
 }
@@ -61,6 +61,12 @@ test('the node that it is to finds it with any command, until it is taken back; 
   assert.equal(await isUnderNotice(other), false);
   assert.equal(await leaves(giver, null), false);
   assert.equal(await isUnderNotice(master), false);
+});
+
+test('it is found in whatever database it was given (A9)', async () => {
+  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2', 'postgres', 'template1')];
+  await leaves(giver, 'n1');
+  assert.equal(await isUnderNotice(master), true);
 });
 
 test('it outlasts a try in vain, and the vote takes its place', async () => {
