@@ -98,8 +98,12 @@ export function guardOrder(k: Keeper): GuardOrder {
   }
 }
 
-/** The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. */
+/**
+ * The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. Nothing shows of a request whose
+ * statement still runs; after T the guard has acted on it.
+ */
 function isPromotedBefore(k: Keeper): boolean {
+  if (k.now - k.startedAt < failoverTimeMs(k.settings)) return true;
   const { obs } = ownLink(k);
   return obs !== null && isAskedToPromote(obs);
 }

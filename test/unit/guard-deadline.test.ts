@@ -17,7 +17,8 @@ const leaseEnd = renewedAt + settingsOfN1.leaseTtlMs - marginMs;
 
 /** A master of that many voters which has just renewed every vote. */
 function keeper(voters: number, syncNeeded: number, put: (k: Keeper) => void = () => undefined): Keeper {
-  const k = newKeeper(settingsOfN1, renewedAt);
+  const k = newKeeper(settingsOfN1, 0);
+  k.now = renewedAt;
   const names = Array.from({ length: voters }, (_, i) => `n${i + 1}`);
   const nodes = names.map((name, seqno) => ({ name, kind: 'node', conninfo: '', database: 'd', seqno }));
   k.registry = {

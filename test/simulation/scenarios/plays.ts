@@ -54,6 +54,7 @@ import type { Scenario } from './scenario.js';
 import { secondClaims } from './second-claims.js';
 import { settings } from './settings.js';
 import { slowReplay } from './slow-replay.js';
+import { slowRequests } from './slow-requests.js';
 import { staleNotices } from './stale-notices.js';
 import { staleSenders } from './stale-senders.js';
 import { stops } from './stops.js';
@@ -128,6 +129,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   notices,
   'long-copies': longCopies,
   'stale-notices': staleNotices,
+  'slow-requests': slowRequests,
   namesakes,
   unresigned,
   'former-namesakes': formerNamesakes,
