@@ -86,8 +86,13 @@ function isLostTooSoon(k: Keeper): boolean {
   return obs?.inRecovery === true && everybody(obs.registry).has(k.settings.name) && !isRemovalOnMajority(k);
 }
 
+/** Nothing calls a rewind or copy off. A worker that had let go would start that server, or begin a second one, when its node is added again. */
+function isBeingRemade({ role }: Keeper): boolean {
+  return role.kind === 'rejoining' && !Number.isFinite(role.pausedUntil);
+}
+
 export function forgetIfRemoved(k: Keeper, turn: Turn): void {
-  if (k.registry === null || isRegistered(k)) return;
+  if (k.registry === null || isRegistered(k) || isBeingRemade(k)) return;
   if (isLostTooSoon(k)) enterDown(k, turn, false);
   if ((k.role.kind === 'idle' || k.role.kind === 'starting') && !isBeingPromoted(k)) return;
   if (k.role.kind === 'down' && (k.role.server === 'retiring' || k.role.server === 'retire-again')) return;

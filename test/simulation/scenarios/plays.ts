@@ -1,4 +1,5 @@
 /** All plays, by the file they are in. */
+import { addedAgain } from './added-again.js';
 import { archives } from './archives.js';
 import { askedToPromote } from './asked-to-promote.js';
 import { ballots } from './ballots.js';
@@ -128,6 +129,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'last-looks': lastLooks,
   notices,
   'long-copies': longCopies,
+  'added-again': addedAgain,
   'stale-notices': staleNotices,
   'slow-requests': slowRequests,
   namesakes,
