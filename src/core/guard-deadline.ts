@@ -12,6 +12,7 @@ import { isAskedToPromote } from './ranking.js';
 import type { Keeper } from './state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './types.js';
 import { hasLease, heldVoters, leaseUntil } from './votes/lease.js';
+import { mayBeOf } from './worker-names.js';
 
 export type GuardOrder =
   /** End the server at `at` (the worker's monotonic ms) unless told otherwise before. */
@@ -99,13 +100,15 @@ export function guardOrder(k: Keeper): GuardOrder {
 }
 
 /**
- * The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. Nothing shows of a request whose
- * statement still runs; after T the guard has acted on it.
+ * The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. Of a request whose statement
+ * still runs nothing shows but its session.
  */
 function isPromotedBefore(k: Keeper): boolean {
-  if (k.now - k.startedAt < failoverTimeMs(k.settings)) return true;
   const { obs } = ownLink(k);
-  return obs !== null && isAskedToPromote(obs);
+  if (obs === null) return false;
+  let sessions = 0;
+  for (const { name } of obs.workers) if (mayBeOf(name, k.settings.name)) sessions += 1;
+  return sessions > 1 || isAskedToPromote(obs);
 }
 
 /**

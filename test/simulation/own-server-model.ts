@@ -43,7 +43,8 @@ export class OwnServerModel implements OwnServer {
         this.#emit({ kind: 'server-inspected', server: 'running', standby: false });
         return;
       }
-      const found = server.cleanShutdown && !server.handingOver ? 'stopped-clean' : 'crashed';
+      const isMarked = server.handingOver || server.broken || server.configuration.fenced;
+      const found = server.cleanShutdown && !isMarked ? 'stopped-clean' : 'crashed';
       const standby = server.standbySignal && !server.handingOver;
       this.#emit({ kind: 'server-inspected', server: found, standby });
     });

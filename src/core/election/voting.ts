@@ -3,7 +3,7 @@
 import type { Election } from '../election-state.js';
 import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links.js';
 import { isHandedTo } from '../plan.js';
-import { mustBeRemade } from '../ranking.js';
+import { isAskedToPromote, mustBeRemade } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { due, note, randomBetween, type Turn, wake } from '../turn.js';
 import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
@@ -156,10 +156,10 @@ function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
   return mustBeRemade(obs, ours) && obs.ballot <= (ours.registry?.epoch ?? 0);
 }
 
-/** The former master: seen as a standby, or its worker has resigned. */
+/** The former master: seen as a standby that nobody has asked to promote, or its worker has resigned. */
 export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   // By a look of this round: what it was before says nothing of a server that was promoted since.
   const link = masterLink(k);
-  const isStandby = link !== undefined && seenSince(link, e.startedAt) && link.obs?.inRecovery === true;
-  return isStandby || hasResigned(k, oldMaster);
+  const obs = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
+  return (obs?.inRecovery === true && !isAskedToPromote(obs)) || hasResigned(k, oldMaster);
 }

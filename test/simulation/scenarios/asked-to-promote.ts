@@ -1,7 +1,6 @@
 /** A standby was asked to promote and leaves recovery late, whatever became of the worker that asked (I21, I17). */
 import { crashesForGood, removeNode, waitsToPromote, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
-import { trustsAtOnce } from './slow-requests.js';
 import type { Stage } from './stage.js';
 
 interface Late {
@@ -97,10 +96,8 @@ const mustShow: Omit<Without, 'shows'> = {
 };
 
 /** Promotions that were asked for, by the number of the timeline that was told. */
-const promisesOf = (isAhead: string) => [
-  ...one('core/ranking.js', 'promised(obs).length > 0', `promised(obs).some(({ timeline }) => ${isAhead})`),
-  ...trustsAtOnce,
-];
+const promisesOf = (isAhead: string) =>
+  one('core/ranking.js', 'promised(obs).length > 0', `promised(obs).some(({ timeline }) => ${isAhead})`);
 
 /** Its next worker leaves the commits of such a server alone: then the guard is what is left. */
 const withoutHold = one('core/roles/standby.js', ' && !isAskedToPromote(obs)', '');
@@ -129,11 +126,7 @@ export const askedToPromote: readonly Scenario[] = [
     },
     without: {
       rule: 'the guard of a standby that was asked to promote stays armed',
-      replacements: [
-        ...one('core/guard-deadline.js', 'obs !== null && isAskedToPromote(obs)', 'false'),
-        ...trustsAtOnce,
-        ...withoutHold,
-      ],
+      replacements: [...one('core/guard-deadline.js', ' || isAskedToPromote(obs)', ''), ...withoutHold],
       shows: /^S[13]: /,
     },
   },

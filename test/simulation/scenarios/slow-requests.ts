@@ -28,13 +28,6 @@ function hangsInRequest(stage: Stage, name: string, forMs: number): void {
   };
 }
 
-/** A worker that has just started takes a standby for what it shows. */
-export const trustsAtOnce = one(
-  'core/guard-deadline.js',
-  'k.now - k.startedAt < failoverTimeMs(k.settings)',
-  'false',
-);
-
 export const slowRequests: readonly Scenario[] = [
   {
     name: 'I22 the request for a promotion waits for a disk, and the worker that sent it is started anew',
@@ -48,8 +41,8 @@ export const slowRequests: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2', 'n3'], 50_000);
     },
     without: {
-      rule: 'a worker stands the guard of a standby down only when it is older than T',
-      replacements: trustsAtOnce,
+      rule: 'the guard of a standby stays while a session of the worker before is left there',
+      replacements: one('core/guard-deadline.js', 'sessions > 1 || ', ''),
       shows: /^S[13]: /,
     },
   },
