@@ -1,21 +1,13 @@
 /** A notice to a master on a real voter, without workers: who finds it, when it is gone, and who may end it (I21). */
 import assert from 'node:assert/strict';
-import { after, afterEach, before, test } from 'node:test';
+import { test } from 'node:test';
 import type { Command, Heed } from '../../src/core/effects.js';
 import { until } from '../../src/testbed/until.js';
-import { RegistryServers } from '../support/registry-servers.js';
-import { VoteSession } from '../support/vote-session.js';
+import { bareVoter } from '../support/bare-voter.js';
+import type { VoteSession } from '../support/vote-session.js';
 
-const servers = new RegistryServers();
-const open: VoteSession[] = [];
+const { voter, locks, sessionOf } = bareVoter();
 const renew: Command = { kind: 'renew' };
-
-/** On a standby, as most voters are. */
-async function sessionOf(worker: string, role = 'postgres', database = 'postgres'): Promise<VoteSession> {
-  const session = await new VoteSession(worker).opened(servers.get('n2').conninfo(role), database);
-  open.push(session);
-  return session;
-}
 
 async function leaves(session: VoteSession, noticeTo: string | null): Promise<boolean> {
   const answer = await session.answer({ kind: 'release', resigns: false, noticeTo });
@@ -27,28 +19,6 @@ async function isUnderNotice(session: VoteSession, heed: Heed = 'ask', command: 
   assert.ok(event.kind === 'answer', JSON.stringify(event));
   return event.underNotice;
 }
-
-const locks = () =>
-  servers
-    .get('n2')
-    .query<{ classid: number; objid: number }>(
-      `select classid, objid from pg_locks where locktype = 'advisory'`,
-    );
-
-before(async () => {
-  await servers.create(['n1', 'n2']);
-  await servers.master.query('create role watcher login in role pg_monitor');
-  await servers.untilStreaming('n2');
-  await until(
-    'the standby has the role',
-    async () => (await servers.get('n2').query(`select from pg_roles where rolname = 'watcher'`)).length > 0,
-  );
-});
-afterEach(async () => {
-  for (const session of open.splice(0)) await session.end();
-  await until('no lock is left', async () => (await locks()).length === 0);
-});
-after(() => servers.remove());
 
 test('the node that it is to finds it with any command, until it is taken back; others do not', async () => {
   const [master, giver, other] = [await sessionOf('n1'), await sessionOf('n2'), await sessionOf('n3')];
@@ -109,7 +79,7 @@ test('the same lock in the session of a client is none, and where that one has i
   await leaves(giver, 'n1');
   const [lock] = await locks();
   await leaves(giver, null);
-  const stranger = await servers.get('n2').connect('stranger');
+  const stranger = await voter().connect('stranger');
   try {
     await stranger.query('select pg_advisory_lock($1::int, $2::int)', [lock?.classid, lock?.objid]);
     assert.equal(await isUnderNotice(master, 'end'), false);

@@ -1,22 +1,14 @@
 /** A worker's resignation on a real voter, without workers: who finds it, and when it is gone (I21). */
 import assert from 'node:assert/strict';
-import { after, afterEach, before, test } from 'node:test';
+import { test } from 'node:test';
 import { until } from '../../src/testbed/until.js';
-import { RegistryServers } from '../support/registry-servers.js';
-import { VoteSession } from '../support/vote-session.js';
+import { bareVoter } from '../support/bare-voter.js';
+import type { VoteSession } from '../support/vote-session.js';
 
-const servers = new RegistryServers();
-const open: VoteSession[] = [];
+const { voter, locks, sessionOf } = bareVoter();
 /** Too long for application_name. */
 const long = 'n'.repeat(63);
 const nodes = ['n1', 'n2', long];
-
-/** On a standby, as most voters are. */
-async function sessionOf(worker: string): Promise<VoteSession> {
-  const session = await new VoteSession(worker).opened(servers.get('n2').conninfo());
-  open.push(session);
-  return session;
-}
 
 const release = (session: VoteSession, resigns: boolean) =>
   session.answer({ kind: 'release', resigns, noticeTo: null });
@@ -28,23 +20,6 @@ async function resignedFor(asking: VoteSession): Promise<readonly string[]> {
   await release(asking, false);
   return answer.resigned;
 }
-
-const locks = () =>
-  servers
-    .get('n2')
-    .query<{ classid: number; objid: number }>(
-      `select classid, objid from pg_locks where locktype = 'advisory'`,
-    );
-
-before(async () => {
-  await servers.create(['n1', 'n2']);
-  await servers.untilStreaming('n2');
-});
-afterEach(async () => {
-  for (const session of open.splice(0)) await session.end();
-  await until('no lock is left', async () => (await locks()).length === 0);
-});
-after(() => servers.remove());
 
 test('a vote that is merely given back says nothing', async () => {
   const [former, next] = [await sessionOf('n1'), await sessionOf('n2')];
@@ -89,7 +64,7 @@ test('the same lock in the session of another role is none, and keeps no vote fr
   await release(former, true);
   const [word] = await locks();
   await release(former, false);
-  const stranger = await servers.get('n2').connect('stranger');
+  const stranger = await voter().connect('stranger');
   try {
     await stranger.query('select pg_advisory_lock_shared($1::int, $2::int)', [word?.classid, word?.objid]);
     assert.deepEqual(await resignedFor(next), []);

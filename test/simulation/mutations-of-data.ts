@@ -271,7 +271,7 @@ export const mutationsOfData: readonly Mutation[] = [
       'else if (false)',
     ),
     nodes: 3,
-    seeds: [85],
+    seeds: [36],
     kinds: ['witness-replaced', 'remove-wal', 'remove-wal', 'restart-server', 'stop-server'],
     operations: ['add-witness'],
     caughtBy: ['L1'],

@@ -1,6 +1,6 @@
-/** What a worker learns while its server is being copied, which takes longer than T (I25). */
+/** What a worker learns while its server is being copied, which takes longer than T (I22, I25, I26). */
 import { removeWal } from '../process-faults.js';
-import { mustServe } from './circumstances.js';
+import { changeNodes, mustServe, removeNode } from './circumstances.js';
 import { removedUnseen } from './removed-meanwhile.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -51,6 +51,32 @@ export const longCopies: readonly Scenario[] = [
       rule: 'a server that is being remade is started until a majority shows its removal',
       replacements: one('core/roles/removal.js', " || k.role.kind === 'rejoining'", ''),
       shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I22 a node is removed and added again while its server is being copied',
+    why: 'its worker would start that server, and begin a second copy beside the first',
+    setting: { nodes: 4, names: 'ANY 1 (*)' },
+    play(stage) {
+      const { nodes } = stage.row('n1');
+      isCopiedFor(stage, 120_000);
+      stage.until('n2 is stopped', () => stage.server('n2').life === 'down');
+      // So the adapter finds a server that is half copied.
+      stage.server('n2').cleanShutdown = false;
+      stage.forgetDecisions();
+      removeNode(stage, 'n2');
+      stage.run(20_000);
+      changeNodes(stage, () => nodes);
+      stage.run(80_000);
+      stage.expectNotDecided('rejoin-started', 'n2');
+      stage.expectNotDecided('server-started', 'n2');
+      stage.host('n2').copyMs = null;
+      stage.untilDecided('n2', 'rejoined');
+    },
+    without: {
+      rule: 'a rejoin that is under way is waited for',
+      replacements: one('core/roles/removal.js', ' || isBeingRemade(k)', ''),
+      shows: /n2 decided (rejoin|server)-started/,
     },
   },
 ];

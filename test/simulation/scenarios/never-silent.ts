@@ -1,5 +1,6 @@
-/** Sync off: the master's server is stopped, and its worker neither resigns nor falls silent (I21, I25). */
+/** Sync off: the master's server is stopped, and its worker neither resigns nor falls silent (I21, I25). No guard is left that would mark it. */
 import { mustServe, waitsToPromote } from './circumstances.js';
+import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 
 const without = {
@@ -16,7 +17,7 @@ export const neverSilent: readonly Scenario[] = [
     play(stage) {
       const n1 = stage.host('n1');
       stage.run(20_000);
-      n1.killWorker();
+      killWorkerAndGuard(n1);
       stage.run(200);
       const { server } = n1;
       const accept = server.accept.bind(server);
@@ -44,7 +45,7 @@ export const neverSilent: readonly Scenario[] = [
       n1.server.crash('kill -9');
       stage.untilDecision('n1', 'promoting');
       stage.run(50);
-      n1.killWorker();
+      killWorkerAndGuard(n1);
       stage.run(200);
       n1.startWorker();
       stage.run(300);

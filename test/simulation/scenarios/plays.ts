@@ -1,5 +1,4 @@
 /** All plays, by the file they are in. */
-import { addedAgain } from './added-again.js';
 import { archives } from './archives.js';
 import { askedToPromote } from './asked-to-promote.js';
 import { ballots } from './ballots.js';
@@ -129,7 +128,6 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'last-looks': lastLooks,
   notices,
   'long-copies': longCopies,
-  'added-again': addedAgain,
   'stale-notices': staleNotices,
   'slow-requests': slowRequests,
   namesakes,

@@ -12,9 +12,9 @@ export const unresigned: readonly Scenario[] = [
       stage.run(20_000);
       stage.powerOff('n1');
       stage.run(5000);
-      // fence-after-boot
+      // By people's hand: a server that is marked as fenced would be started again.
       server.standbySignal = true;
-      server.alterSystem({ fenced: true, primaryConninfo: '' });
+      server.alterSystem({ primaryConninfo: '' });
       stage.bootServerFirst('n1');
       stage.run(3000);
       server.stop(() => undefined);
