@@ -12,7 +12,6 @@ import { isAskedToPromote } from './ranking.js';
 import type { Keeper } from './state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './types.js';
 import { hasLease, heldVoters, leaseUntil } from './votes/lease.js';
-import { mayBeOf } from './worker-names.js';
 
 export type GuardOrder =
   /** End the server at `at` (the worker's monotonic ms) unless told otherwise before. */
@@ -25,8 +24,8 @@ export type GuardOrder =
     }
   /** Nothing to end. `stays`: there all the same, since this node may be promoted, and half a failover is over before a process has started. */
   | { readonly kind: 'stand-down'; readonly stays?: true }
-  /** What was said last holds. */
-  | { readonly kind: 'unchanged' };
+  /** What was said last holds, by this worker or the one before. */
+  | { readonly kind: 'unchanged'; readonly stays?: true };
 
 /**
  * The worker acts first: the guard comes half a margin later, which leaves the other half for its work. While sync is in
@@ -90,7 +89,7 @@ export function guardOrder(k: Keeper): GuardOrder {
     case 'starting':
       return { kind: 'unchanged' };
     case 'standby':
-      return isPromotedBefore(k) ? { kind: 'unchanged' } : { kind: 'stand-down', stays: true };
+      return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down', stays: true };
     case 'rejoining':
       return { kind: 'stand-down' };
     case 'idle':
@@ -100,15 +99,13 @@ export function guardOrder(k: Keeper): GuardOrder {
 }
 
 /**
- * The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. Of a request whose statement
- * still runs nothing shows but its session.
+ * The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. A request shows only with the
+ * reload after it, which may be late, or cancelled with its statement; after T the guard has acted on it.
  */
 function isPromotedBefore(k: Keeper): boolean {
+  if (k.now - k.startedAt < failoverTimeMs(k.settings)) return true;
   const { obs } = ownLink(k);
-  if (obs === null) return false;
-  let sessions = 0;
-  for (const { name } of obs.workers) if (mayBeOf(name, k.settings.name)) sessions += 1;
-  return sessions > 1 || isAskedToPromote(obs);
+  return obs !== null && isAskedToPromote(obs);
 }
 
 /**

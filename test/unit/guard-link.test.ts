@@ -57,6 +57,36 @@ test('a standby has its guard before there is anything to guard', { skip }, () =
   }),
 );
 
+test('so has one whose worker has just started', { skip }, () =>
+  withDeafGuard(async (link, orders) => {
+    link.tell({ kind: 'unchanged', stays: true });
+    await until('it is there', () => orders().length === 1);
+    assert.match(orders()[0] ?? '', /stand-down/);
+  }),
+);
+
+test('the guard of the worker before is met, and told nothing until there is an order', { skip }, () =>
+  withDeafGuard(async (link, _, folder) => {
+    const said: string[] = [];
+    let isMet = false;
+    const before = createServer((socket) => {
+      isMet = true;
+      socket.on('data', (data) => said.push(String(data)));
+    });
+    before.listen(guardMeeting(folder).socket);
+    try {
+      link.tell({ kind: 'unchanged', stays: true });
+      await until('it is met', () => isMet);
+      link.tell(endLater());
+      await until('it has an order', () => said.length > 0);
+      assert.doesNotMatch(said.join(), /stand-down/);
+      assert.equal(link.startedPid, null);
+    } finally {
+      before.close();
+    }
+  }),
+);
+
 test(
   'a guard that was there ahead of time is left when the data directory was replaced meanwhile',
   { skip },

@@ -44,7 +44,9 @@ export class GuardLink implements Guard {
   }
 
   tell(order: GuardOrder): void {
-    if (process.platform !== 'linux' || order.kind === 'unchanged') return;
+    if (process.platform !== 'linux') return;
+    // As a first word it asks for a guard where there is none. That of the worker before is told nothing.
+    if (order.kind === 'unchanged' && (order.stays !== true || this.#last !== null)) return;
     if (this.#last !== null && isSame(order, this.#last)) return;
     const isArmed = this.#last?.kind === 'end-at';
     this.#last = order;
@@ -95,7 +97,7 @@ export class GuardLink implements Guard {
       this.#socket = socket;
       if (this.#missed) this.#options.log('there is a guard again');
       this.#missed = false;
-      if (this.#last !== null) socket.write(this.#encoded(this.#last));
+      if (this.#last !== null && this.#last.kind !== 'unchanged') socket.write(this.#encoded(this.#last));
     });
     // 'close' follows every error.
     socket.on('error', () => undefined);
@@ -105,7 +107,7 @@ export class GuardLink implements Guard {
       if (this.#ended) return;
       // Nothing to guard: no process for it, or none yet. The next order asks again.
       if (this.#last?.kind === 'end-at') this.#begin(this.#last);
-      else if (this.#last?.kind === 'stand-down' && this.#last.stays === true) this.#beginLater(this.#last);
+      else if (this.#last?.stays === true) this.#beginLater({ kind: 'stand-down' });
     });
   }
 

@@ -1,6 +1,7 @@
 /** A standby was asked to promote and leaves recovery late, whatever became of the worker that asked (I21, I17). */
 import { crashesForGood, removeNode, waitsToPromote, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
+import { trustsAtOnce } from './slow-requests.js';
 import type { Stage } from './stage.js';
 
 interface Late {
@@ -96,8 +97,10 @@ const mustShow: Omit<Without, 'shows'> = {
 };
 
 /** Promotions that were asked for, by the number of the timeline that was told. */
-const promisesOf = (isAhead: string) =>
-  one('core/ranking.js', 'promised(obs).length > 0', `promised(obs).some(({ timeline }) => ${isAhead})`);
+const promisesOf = (isAhead: string) => [
+  ...one('core/ranking.js', 'promised(obs).length > 0', `promised(obs).some(({ timeline }) => ${isAhead})`),
+  ...trustsAtOnce,
+];
 
 /** Its next worker leaves the commits of such a server alone: then the guard is what is left. */
 const withoutHold = one('core/roles/standby.js', ' && !isAskedToPromote(obs)', '');
@@ -126,7 +129,11 @@ export const askedToPromote: readonly Scenario[] = [
     },
     without: {
       rule: 'the guard of a standby that was asked to promote stays armed',
-      replacements: [...one('core/guard-deadline.js', ' || isAskedToPromote(obs)', ''), ...withoutHold],
+      replacements: [
+        ...one('core/guard-deadline.js', 'obs !== null && isAskedToPromote(obs)', 'false'),
+        ...trustsAtOnce,
+        ...withoutHold,
+      ],
       shows: /^S[13]: /,
     },
   },
@@ -166,7 +173,11 @@ export const askedToPromote: readonly Scenario[] = [
     without: {
       rule: 'the guard stays armed in an election, too, where another one was to end with a promotion',
       replacements: [
-        ...one('core/guard-deadline.js', "isPromotedBefore(k) ? 'unchanged' : 'stand-down'", "'stand-down'"),
+        ...one(
+          'core/guard-deadline.js',
+          "isPromotedBefore(k) ? 'unchanged' : 'stand-down' }",
+          "'stand-down' }",
+        ),
         ...withoutHold,
       ],
       shows: /^S[13]: /,
