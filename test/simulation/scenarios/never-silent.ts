@@ -49,6 +49,8 @@ export const neverSilent: readonly Scenario[] = [
       stage.run(200);
       n1.startWorker();
       stage.run(300);
+      // As a server that people had made a standby: one that is marked as fenced would be started again.
+      n1.server.alterSystem({ fenced: false });
       n1.server.stop(() => undefined);
       stage.until('it is down', () => n1.server.life === 'down');
       for (const name of ['n2', 'n3']) stage.host(name).resumeWorker();
