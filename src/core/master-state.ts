@@ -54,6 +54,8 @@ export interface Master {
   leaseUntil: number;
   async: boolean;
   fenceCleared: boolean;
+  /** The version of the paused row that it began to lead with; null = there was no pause. */
+  readonly beganPausedAt: number | null;
   resolved: {
     readonly text: string;
     readonly nodes: readonly Voter[];

@@ -3,6 +3,7 @@
 import type { Election } from '../election-state.js';
 import { noLsn } from '../lsn.js';
 import type { Master } from '../master-state.js';
+import { isPaused } from '../plan.js';
 import type { Keeper } from '../state.js';
 import { describeSync } from '../sync/sync-plan.js';
 import { note, type Turn } from '../turn.js';
@@ -42,6 +43,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     leaseUntil: k.now,
     async: false,
     fenceCleared: false,
+    beganPausedAt: isPaused(k) ? (k.registry?.version ?? null) : null,
     resolved: null,
   };
 }

@@ -16,8 +16,16 @@ export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
   const own = ownLink(k);
   if (registry === null || m.change !== null || !isIdle(own)) return;
   if (m.pending === null && m.establishedVersion === registry.version) {
-    if (!changeVoters(k, turn, m, registry)) writeFlags(k, turn, m, registry);
+    if (!outdateWords(k, turn, m) && !changeVoters(k, turn, m, registry)) writeFlags(k, turn, m, registry);
   } else if (isHeldUp(k, turn, m, registry)) removeVoters(k, turn, m, registry);
+}
+
+/**
+ * While this server was down an operator may have said so on a standby, in a session that is still open. That word counts for one version of the
+ * row (I29), so the same row is written once more.
+ */
+function outdateWords(k: Keeper, turn: Turn, m: Master): boolean {
+  return m.beganPausedAt === k.registry?.version && write(k, turn, votersOf(k));
 }
 
 /**

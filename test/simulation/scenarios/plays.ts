@@ -32,6 +32,7 @@ import { newcomers } from './newcomers.js';
 import { newerRows } from './newer-rows.js';
 import { notices } from './notices.js';
 import { oldMarks } from './old-marks.js';
+import { oldWords } from './old-words.js';
 import { oneHistory } from './one-history.js';
 import { oneMaster } from './one-master.js';
 import { origins } from './origins.js';
@@ -136,6 +137,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'never-silent': neverSilent,
   'left-sessions': leftSessions,
   'old-marks': oldMarks,
+  'old-words': oldWords,
   emptied,
   'slow-replay': slowReplay,
   'called-off': calledOff,
