@@ -4,7 +4,7 @@
  * a pause ends by the hand of a master that holds the lease.
  */
 
-import { ownLink, votersOf } from './links.js';
+import { livingMaster, ownLink, votersOf } from './links.js';
 import type { Master, SeenPause } from './master-state.js';
 import { knowsOwnRow } from './own-row.js';
 import { handoverIn, isPauseEstablished, pauseOf } from './plan.js';
@@ -37,6 +37,8 @@ export function trackPause(k: Keeper, turn: Turn): void {
     k.overruledIn = epoch;
     note(k, turn, 'pause-overruled');
   }
+  // That word has come to nothing: who gets the place later gets the pause with it.
+  if (obs?.overruled === false && livingMaster(k) !== undefined) k.overruledIn = null;
 }
 
 /** This node is the master of a paused cluster, by the row that it knows. */
