@@ -253,6 +253,8 @@ export interface Keeper {
   /** What an operator asked of this node when last heard, and when it was asked for. */
   word: { readonly acceptLoss: boolean; readonly heardAt: number } | null;
   wordAskedAt: number;
+  /** A master was seen since that word accepted a loss. */
+  isLossOutdated: boolean;
   /** The registry without voters whose loss an operator accepted, for one election; null = none under way. */
   forced: { readonly before: Registry; readonly forced: Registry } | null;
 }

@@ -17,14 +17,12 @@ const validMs = 2500;
 
 /** Asks for the word while nobody is master; true when it has begun an election. */
 export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boolean {
-  const own = ownLink(k);
-  if (due(k, turn, k.wordAskedAt + readEveryMs) && isIdle(own) && send(k, turn, own, { kind: 'read-word' }))
-    k.wordAskedAt = k.now;
+  readWord(k, turn);
   const { word, registry } = k;
   if (word === null || k.now - word.heardAt > validMs || registry === null || k.now < suspectAfter)
     return false;
   const here = votersOf(k).filter((voter) => isHere(k, voter));
-  const { acceptLoss } = word;
+  const acceptLoss = word.acceptLoss && !k.isLossOutdated;
   const without = votersOf(k).filter((voter) => !here.includes(voter));
   const givesUp = acceptLoss && here.length < neededVotes(k);
   if (givesUp && !without.every((voter) => isSilent(k, turn, voter))) return false;
@@ -39,6 +37,19 @@ export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boole
   k.role.lossAccepted = acceptLoss;
   if (givesUp) goOnWith(k, registry, here);
   return true;
+}
+
+/** There is a master again, and what it acknowledges nobody has given up: that word accepts no loss until it was seen to be taken back. */
+export function outdateLoss(k: Keeper, turn: Turn): void {
+  if (k.word?.acceptLoss !== true) return;
+  k.isLossOutdated = true;
+  readWord(k, turn);
+}
+
+function readWord(k: Keeper, turn: Turn): void {
+  const own = ownLink(k);
+  if (due(k, turn, k.wordAskedAt + readEveryMs) && isIdle(own) && send(k, turn, own, { kind: 'read-word' }))
+    k.wordAskedAt = k.now;
 }
 
 function isHere(k: Keeper, voter: Voter): boolean {
@@ -77,4 +88,5 @@ export function forgetForced(k: Keeper): void {
 export function ingestWord(k: Keeper, { answer, voter }: Arrived): void {
   if (answer.kind !== 'word' || voter !== k.settings.name) return;
   k.word = answer.acceptLoss === null ? null : { acceptLoss: answer.acceptLoss, heardAt: k.now };
+  if (answer.acceptLoss !== true) k.isLossOutdated = false;
 }

@@ -1,7 +1,7 @@
 /** A standby's decisions: whom it hears, and when the master is gone. */
 
 import { startElection } from '../election/election-round.js';
-import { heedOperator } from '../election/operator-word.js';
+import { heedOperator, outdateLoss } from '../election/operator-word.js';
 import {
   linkOf,
   livingMaster,
@@ -53,6 +53,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   const master = livingMaster(k);
   if (master?.obs) {
     role.blocked = null;
+    outdateLoss(k, turn);
     const leftAlone = isInMaintenance(k.registry, k.settings.name);
     if (!leftAlone && comeBack(k, turn, role, master, master.obs, obs)) return;
     if (own.vote !== null) releaseVotes(k, turn);

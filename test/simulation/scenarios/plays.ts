@@ -1,4 +1,5 @@
 /** All plays, by the file they are in. */
+import { acceptedLosses } from './accepted-losses.js';
 import { archives } from './archives.js';
 import { askedToPromote } from './asked-to-promote.js';
 import { ballots } from './ballots.js';
@@ -138,6 +139,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'left-sessions': leftSessions,
   'old-marks': oldMarks,
   'old-words': oldWords,
+  'accepted-losses': acceptedLosses,
   emptied,
   'slow-replay': slowReplay,
   'called-off': calledOff,
