@@ -119,6 +119,10 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
       fail(k, turn, `still in recovery after ${promoteBoundMs} ms`);
     return;
   }
+  if (e.lossAccepted && k.word?.acceptLoss !== true) {
+    note(k, turn, 'election-aborted', { why: 'the operator has taken the word back' });
+    return abandon(k, turn, e, 0);
+  }
   prepareOwnServer(k, turn, e);
   // Asked for at once, so that the answers of the others come while the own server is busy.
   const renewed = allRenewed(k, turn, e);
@@ -169,6 +173,9 @@ function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   if (!e.wishRead) send(k, turn, own, { kind: 'read-wish' });
   else if (mustHold) {
     if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.sent.add('hold');
+  } else if (e.lossAccepted && !e.sent.has('word')) {
+    // Waits for a lease, for replay or for fencing_command may lie between the word and now.
+    if (send(k, turn, own, { kind: 'read-word' })) e.sent.add('word');
   } else if (!e.sent.has('end-sessions') && send(k, turn, own, { kind: 'end-sessions' }))
     e.sent.add('end-sessions');
 }

@@ -57,4 +57,24 @@ export const acceptedLosses: readonly Scenario[] = [
       stage.server('n2').operatorWord = null;
     },
   },
+  {
+    name: 'I6 an operator takes the word back while its election is under way',
+    why: 'they have found that the others are only cut off, and were told that it ends with their session',
+    setting: { nodes: 3, names },
+    play(stage) {
+      acceptsAnyLoss(stage, ['S1', 'S2']);
+      stage.isolate('n2');
+      stage.run(20_000);
+      stage.server('n2').operatorWord = true;
+      stage.untilDecision('n2', 'operator-failover');
+      stage.server('n2').operatorWord = null;
+      stage.say('taken back');
+      writesOn(stage, ['n1', 'n2'], 30_000);
+    },
+    without: {
+      rule: 'the word is read once more before the promotion',
+      replacements: one('core/election/promotion.js', 'k.word?.acceptLoss !== true', 'false'),
+      shows: /^S[12]: /,
+    },
+  },
 ];
