@@ -3,6 +3,7 @@
  * is awaited and what could be lost, asks for a typed confirmation, then lends the operator's word to that node's worker.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import { parseDuration } from '../core/duration.js';
 import { formatLsn } from '../core/lsn.js';
@@ -74,7 +75,7 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
         `If that is gone for good: pgkeeper failover ${target} --accept-data-loss`,
       ],
     );
-  if (options.yes !== true) await confirm(target);
+  if (options.yes !== true) await confirmStill(outlook, options);
   const session = await connect(node.voter.conninfo);
   try {
     await lendWord(session.client, {
@@ -90,6 +91,17 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   if (options.json === true) printJson({ ...outlook, master: target });
   else print(`${target} is master.`);
   return exitCodes.done;
+}
+
+/** People may think for an hour. By then another master may have acknowledged commits of which they were told nothing. */
+async function confirmStill(told: Outlook, options: FailoverOptions): Promise<void> {
+  await confirm(told.target);
+  const cluster = await withSession(conninfoOf(options), lookAtCluster);
+  const now = cluster === null ? null : outlookOf(cluster, standbyNamed(cluster, told.target));
+  if (!isDeepStrictEqual(now, told))
+    throw new CommandFailure(exitCodes.refused, 'the cluster has changed meanwhile; nothing was done', [
+      'Run the command again: it may have more to tell.',
+    ]);
 }
 
 function standbyNamed(cluster: ClusterLook, target: string): NodeLook {

@@ -4,7 +4,7 @@ import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keeperRole } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
-import { pgkeeper } from '../support/command-line.js';
+import { pgkeeper, startOnTerminal } from '../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, registryOf, stepsOn } from '../support/failover-cluster.js';
 
 describe('failover by hand', { concurrency: false }, () => {
@@ -60,6 +60,17 @@ describe('failover by hand', { concurrency: false }, () => {
     const unconfirmed = await pgkeeper(['failover', 'n3', '--accept-data-loss', ...onLast()]);
     assert.equal(unconfirmed.code, 2);
     assert.match(unconfirmed.err, /no terminal to confirm on/);
+  });
+
+  step('a confirmation is for the cluster that the operator was told of', async () => {
+    const asking = startOnTerminal(['failover', 'n3', '--accept-data-loss', ...onLast()]);
+    await until('it asks', () => asking.out().includes('Type n3'));
+    const { server } = three.node('n2');
+    await server.start();
+    asking.child.stdin?.write('n3\n');
+    assert.equal(await asking.ended, 4, asking.out());
+    assert.match(asking.out(), /has changed meanwhile; nothing was done/);
+    server.kill();
   });
 
   step('with the word it is master of a cluster without the lost ones, and takes writes', async () => {

@@ -54,14 +54,27 @@ export interface Running {
 }
 
 export function start(args: readonly string[], extra: Readonly<Record<string, string>> = {}): Running {
-  const child = spawn(process.execPath, [program, ...args], {
-    env: environment(extra),
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
+  return running(
+    spawn(process.execPath, [program, ...args], {
+      env: environment(extra),
+      stdio: ['ignore', 'pipe', 'pipe'],
+    }),
+  );
+}
+
+/** The same on a terminal, by script(1): what is written to its input is typed. No argument may contain a single quote. */
+export function startOnTerminal(args: readonly string[]): Running {
+  const line = [process.execPath, program, ...args].map((word) => `'${word}'`).join(' ');
+  return running(
+    spawn('script', ['--quiet', '--return', '--command', line, '/dev/null'], { env: environment() }),
+  );
+}
+
+function running(child: ChildProcess): Running {
   after(() => child.kill('SIGKILL'));
   let out = '';
   for (const stream of [child.stdout, child.stderr])
-    stream.on('data', (chunk: Buffer) => {
+    stream?.on('data', (chunk: Buffer) => {
       out += chunk.toString();
     });
   const ended = new Promise<number | null>((resolve) => {
