@@ -250,8 +250,8 @@ export interface Keeper {
   reportedState: string;
   /** No report before. */
   reportAfter: number;
-  /** What an operator asked of this node when last heard, and when it was asked for. */
-  word: { readonly acceptLoss: boolean; readonly heardAt: number } | null;
+  /** What an operator asked of this node when last heard, since when it is that, and when it was asked for. */
+  word: { readonly acceptLoss: boolean; readonly heardAt: number; readonly since: number } | null;
   wordAskedAt: number;
   /** A master was seen since that word accepted a loss. */
   isLossOutdated: boolean;

@@ -4,7 +4,7 @@
  */
 
 import { decideElection, ingestElection } from './election/election.js';
-import { forgetForced, ingestWord } from './election/operator-word.js';
+import { forgetForced, ingestWord, outdateLossByHearing } from './election/operator-word.js';
 import type { KeeperEvent } from './events.js';
 import { notePools, watchPools } from './handover/pools.js';
 import {
@@ -84,6 +84,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestReport(k, arrived);
     ingestWord(k, arrived);
     ingestHearing(k, arrived);
+    outdateLossByHearing(k, arrived);
     forgetDroppedSchema(k, turn, arrived);
   }
   const { role } = k;

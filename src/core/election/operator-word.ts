@@ -4,11 +4,12 @@
  * is accepted, goes on without what is not there: acknowledged commits that only lost members have, and a lost majority.
  */
 
-import { linkOf, ownLink, votersOf } from '../links.js';
+import { linkOf, masterLink, ownLink, votersOf } from '../links.js';
 import type { Arrived, Keeper } from '../state.js';
 import { due, isIdle, note, send, type Turn } from '../turn.js';
 import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { neededVotes } from '../votes/lease.js';
+import { masterHeardAt } from '../watch/suspicion.js';
 import { startElection } from './election-round.js';
 
 const readEveryMs = 1000;
@@ -44,6 +45,14 @@ export function outdateLoss(k: Keeper, turn: Turn): void {
   if (k.word?.acceptLoss !== true) return;
   k.isLossOutdated = true;
   readWord(k, turn);
+}
+
+/** The same for a master out of sight whose server has sent a WAL receiver something since the word. */
+export function outdateLossByHearing(k: Keeper, arrived: Arrived): void {
+  const { word } = k;
+  if (word?.acceptLoss !== true || masterLink(k)?.session === 'open') return;
+  const heardAt = masterHeardAt(k, arrived);
+  if (heardAt > word.since) k.isLossOutdated = true;
 }
 
 function readWord(k: Keeper, turn: Turn): void {
@@ -87,6 +96,7 @@ export function forgetForced(k: Keeper): void {
 
 export function ingestWord(k: Keeper, { answer, voter }: Arrived): void {
   if (answer.kind !== 'word' || voter !== k.settings.name) return;
-  k.word = answer.acceptLoss === null ? null : { acceptLoss: answer.acceptLoss, heardAt: k.now };
+  const since = k.word?.acceptLoss === answer.acceptLoss ? k.word.since : k.now;
+  k.word = answer.acceptLoss === null ? null : { acceptLoss: answer.acceptLoss, heardAt: k.now, since };
   if (answer.acceptLoss !== true) k.isLossOutdated = false;
 }

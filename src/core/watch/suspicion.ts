@@ -174,12 +174,17 @@ function hearsMaster(
  * master was seen until then all the same, and may have renewed its votes.
  */
 export function ingestHearing(k: Keeper, arrived: Arrived): void {
-  if (arrived.answer.kind !== 'observed') return;
+  k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));
+}
+
+export function masterHeardAt(k: Keeper, arrived: Arrived): number {
+  if (arrived.answer.kind !== 'observed') return Number.NEGATIVE_INFINITY;
   const { observation } = arrived.answer;
   const master = k.registry?.master == null ? undefined : voterNamed(k, k.registry.master);
   const age = observation.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
-  if (master === undefined || age < -clockSlackMs || !streamsFrom(observation, master)) return;
-  k.seenByPeerAt = Math.max(k.seenByPeerAt, arrived.sentAt - Math.max(0, age));
+  if (master === undefined || age < -clockSlackMs || !streamsFrom(observation, master))
+    return Number.NEGATIVE_INFINITY;
+  return arrived.sentAt - Math.max(0, age);
 }
 
 /**

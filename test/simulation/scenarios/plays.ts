@@ -17,6 +17,7 @@ import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
 import { hearsay } from './hearsay.js';
+import { lapsedWords } from './lapsed-words.js';
 import { lastLooks } from './last-looks.js';
 import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
@@ -140,6 +141,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'old-marks': oldMarks,
   'old-words': oldWords,
   'accepted-losses': acceptedLosses,
+  'lapsed-words': lapsedWords,
   emptied,
   'slow-replay': slowReplay,
   'called-off': calledOff,

@@ -1,0 +1,32 @@
+/** An accepted loss that counts no more, where the master is out of sight or fencing_command comes first (decision (o)). */
+import { acceptsAnyLoss } from './by-hand.js';
+import { writesOn } from './circumstances.js';
+import { one, type Scenario } from './scenario.js';
+
+const names = 'ANY 1 (n1, n2, n3)';
+
+export const lapsedWords: readonly Scenario[] = [
+  {
+    name: 'I6 a loss is accepted, the master is back in time for a peer only, and that standby is cut off much later',
+    why: 'the peer has shown all the while that it streams from that master',
+    setting: { nodes: 3, names },
+    play(stage) {
+      stage.cut('n2', ['n1', 'n3']);
+      stage.run(5000);
+      stage.server('n2').operatorWord = true;
+      stage.run(2500);
+      stage.heal('n2', 'n3');
+      writesOn(stage, ['n1'], 60_000, undefined, 1000);
+      stage.expect('n1 goes on', stage.isMaster('n1'));
+      acceptsAnyLoss(stage, ['S1', 'S2']);
+      stage.isolate('n2');
+      writesOn(stage, ['n1', 'n2'], 40_000, undefined, 100);
+      stage.server('n2').operatorWord = null;
+    },
+    without: {
+      rule: 'a master that a peer hears is seen',
+      replacements: one('core/election/operator-word.js', 'heardAt > word.since', 'false'),
+      shows: /^S[12]: /,
+    },
+  },
+];
