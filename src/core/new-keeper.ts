@@ -79,6 +79,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     reportAfter: Number.NEGATIVE_INFINITY,
     word: null,
     wordAskedAt: Number.NEGATIVE_INFINITY,
+    awakeSince: now,
     isLossOutdated: false,
     forced: null,
   };

@@ -253,6 +253,8 @@ export interface Keeper {
   /** What an operator asked of this node when last heard, since when it is that, and when it was asked for. */
   word: { readonly acceptLoss: boolean; readonly heardAt: number; readonly since: number } | null;
   wordAskedAt: number;
+  /** This worker has not stood still for a lease_ttl since then. */
+  awakeSince: number;
   /** A master was seen since that word accepted a loss. */
   isLossOutdated: boolean;
   /** The registry without voters whose loss an operator accepted, for one election; null = none under way. */

@@ -43,6 +43,7 @@ const roleChangesPerStep = 8;
 
 export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now < k.now) throw new Error('invariant: monotonic time went backwards');
+  if (now - k.now > k.settings.leaseTtlMs) k.awakeSince = now;
   k.now = now;
   const turn = newTurn();
   ingest(k, turn, event);

@@ -68,7 +68,7 @@ function isHere(k: Keeper, voter: Voter): boolean {
 
 /** For T, tried all the while: a session that is just being opened, or was cut a moment ago, is no loss to accept. */
 function isSilent(k: Keeper, turn: Turn, voter: Voter): boolean {
-  const heardAt = Math.max(linkOf(k, voter.name)?.lastAlive ?? Number.NEGATIVE_INFINITY, k.startedAt);
+  const heardAt = Math.max(linkOf(k, voter.name)?.lastAlive ?? Number.NEGATIVE_INFINITY, k.awakeSince);
   return due(k, turn, heardAt + failoverTimeMs(k.settings));
 }
 

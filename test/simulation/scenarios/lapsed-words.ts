@@ -29,4 +29,35 @@ export const lapsedWords: readonly Scenario[] = [
       shows: /^S[12]: /,
     },
   },
+  {
+    name: 'I6 a loss is accepted, the others are back with a new epoch, while the worker of that standby stands still',
+    why: 'who was not tried was not silent, and nobody has given up what that epoch acknowledges',
+    setting: { nodes: 3, names },
+    play(stage) {
+      stage.powerOff('n1', 'n3');
+      stage.cut('n2', 'n1');
+      stage.run(3000);
+      stage.server('n2').operatorWord = true;
+      stage.run(1500);
+      stage.isolate('n2');
+      stage.host('n2').stallWorker();
+      stage.boot('n1', 'n3');
+      const master = stage.untilAnyMaster(['n1', 'n3']);
+      const peer = master === 'n1' ? 'n3' : 'n1';
+      stage.cut('n2', master);
+      stage.heal('n2', peer);
+      stage.host('n2').resumeWorker();
+      writesOn(stage, [master], 60_000, undefined, 1000);
+      stage.expect('it goes on', stage.isMaster(master));
+      acceptsAnyLoss(stage, ['S1', 'S2']);
+      stage.isolate('n2');
+      writesOn(stage, [master, 'n2'], 40_000, undefined, 100);
+      stage.server('n2').operatorWord = null;
+    },
+    without: {
+      rule: 'a silence counts only while the worker runs',
+      replacements: one('core/election/operator-word.js', 'k.awakeSince', 'k.startedAt'),
+      shows: /^S[123]: /,
+    },
+  },
 ];
