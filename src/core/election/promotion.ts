@@ -61,6 +61,10 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
     note(k, turn, 'election-aborted', { why: 'a node that follows this one is out of hand' });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
+  if (!fenceable && e.lossAccepted && k.word?.acceptLoss !== true) {
+    note(k, turn, 'election-aborted', { why: 'the operator has taken the word back' });
+    return abandon(k, turn, e, 0);
+  }
   switch (e.phase) {
     case 'fencing-command':
       return askFencing(k, turn, e);
@@ -88,8 +92,15 @@ function fail(k: Keeper, turn: Turn, why: string): void {
   retire(k, turn);
 }
 
+/** A wait for a lease may lie between the word and now. */
+function isWordReadAgain(k: Keeper, turn: Turn, e: Election): boolean {
+  const own = ownLink(k);
+  if (!e.sent.has('word') && send(k, turn, own, { kind: 'read-word' })) e.sent.add('word');
+  return e.sent.has('word') && own.busy?.command.kind !== 'read-word';
+}
+
 function askFencing(k: Keeper, turn: Turn, e: Election): void {
-  if (e.hookAsked) return;
+  if (e.hookAsked || (e.lossAccepted && !isWordReadAgain(k, turn, e))) return;
   e.hookAsked = true;
   const newMaster = k.settings.name;
   turn.effects.push({
@@ -118,10 +129,6 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
     if (due(k, turn, e.phaseAt + promoteBoundMs))
       fail(k, turn, `still in recovery after ${promoteBoundMs} ms`);
     return;
-  }
-  if (e.lossAccepted && k.word?.acceptLoss !== true) {
-    note(k, turn, 'election-aborted', { why: 'the operator has taken the word back' });
-    return abandon(k, turn, e, 0);
   }
   prepareOwnServer(k, turn, e);
   // Asked for at once, so that the answers of the others come while the own server is busy.

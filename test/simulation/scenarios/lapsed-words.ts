@@ -60,4 +60,28 @@ export const lapsedWords: readonly Scenario[] = [
       shows: /^S[123]: /,
     },
   },
+  {
+    name: 'I6 an operator takes the word back before fencing_command has run',
+    why: 'it would end a healthy master for an election that is given up right after',
+    setting: { nodes: 3, names, settings: { fencingCommand: true } },
+    play(stage) {
+      stage.isolate('n2');
+      stage.run(20_000);
+      stage.server('n2').operatorWord = true;
+      stage.untilDecision('n2', 'operator-failover');
+      stage.server('n2').operatorWord = null;
+      stage.run(30_000);
+      stage.expectNotDecided('command-done', 'n2');
+      stage.expectNotDecided('command-failed', 'n2');
+    },
+    without: {
+      rule: 'the word is read once more before fencing_command',
+      replacements: one(
+        'core/election/promotion.js',
+        'e.lossAccepted && !isWordReadAgain(k, turn, e)',
+        'false',
+      ),
+      shows: /n2 decided command-/,
+    },
+  },
 ];
