@@ -13,6 +13,8 @@ import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js'
 
 const archiveLookBoundMs = 5000;
 const archiveBoundMs = 60_000;
+/** Whoever has connected during the stop and says nothing would keep the postmaster for authentication_timeout. */
+const lastProcessBoundMs = 1000;
 const endBoundMs = 10_000;
 /** pg_ctl looks ten times a second; the outage should not wait for that. */
 const lookMs = 3;
@@ -101,8 +103,12 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
 async function untilGone(dataDirectory: string, mayArchive: boolean, command?: Promise<void>): Promise<void> {
   // One whose standby does not answer would wait for wal_sender_timeout.
   if (mayArchive) endWalSenders(dataDirectory);
-  const until = performance.now() + (mayArchive ? archiveBoundMs : 0);
-  while (serverProcesses(dataDirectory).length > 0 && performance.now() < until) await delay(20);
+  for (const since = performance.now(); mayArchive; await delay(20)) {
+    const left = serverProcesses(dataDirectory);
+    const isArchiving = left.some(({ title }) => /^postgres: .*\barchiver\b/.test(title));
+    if (left.length === 0 || performance.now() - since > (isArchiving ? archiveBoundMs : lastProcessBoundMs))
+      break;
+  }
   await endAllProcesses(dataDirectory, endBoundMs);
   // A stop_command may go on when the server has ended, and would stop the next one.
   await command?.catch(() => undefined);

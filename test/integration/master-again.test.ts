@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { LocalServer } from '../../src/process/own-server.js';
+import { serverProcesses } from '../../src/process/processes.js';
 import { createServerControl } from '../../src/process/server-control.js';
 import { until } from '../../src/testbed/until.js';
 import { installation, RegistryServers } from '../support/registry-servers.js';
@@ -41,6 +43,29 @@ test('a server that nobody has touched is the master again', async () => {
   await stopForHandover();
   await control.start(boundMs, 'master');
   assert.equal(await isStandby(), false);
+});
+
+test('a connection that says nothing does not keep the stopped server from its next start', async () => {
+  const { dataDirectory, port } = servers.master;
+  const processes = () => serverProcesses(dataDirectory);
+  const checkpointer = processes().find(({ title }) => title.includes('checkpointer'));
+  assert.ok(checkpointer !== undefined);
+  // So that the stop lasts until that connection is there.
+  process.kill(checkpointer.pid, 'SIGSTOP');
+  const stopping = control.stopCleanly(boundMs);
+  await until('it is stopping', () => !processes().some(({ title }) => title.includes('walwriter')));
+  const known = new Set(processes().map(({ pid }) => pid));
+  const silent = connect(port, '127.0.0.1').on('error', () => undefined);
+  try {
+    await until('the connection has its process', () => processes().some(({ pid }) => !known.has(pid)));
+    process.kill(checkpointer.pid, 'SIGCONT');
+    const gone = (await stopping).untilGone(true);
+    await until('no process is left', () => processes().length === 0, boundMs);
+    await gone;
+  } finally {
+    silent.destroy();
+  }
+  await control.start(boundMs, 'master');
 });
 
 test('one that was started and promoted since is not, though it shows no recovery any more', async () => {
