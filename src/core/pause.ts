@@ -38,7 +38,8 @@ export function trackPause(k: Keeper, turn: Turn): void {
     note(k, turn, 'pause-overruled');
   }
   // That word has come to nothing: who gets the place later gets the pause with it.
-  if (obs?.overruled === false && livingMaster(k) !== undefined) k.overruledIn = null;
+  if (k.role.kind === 'standby' && obs?.overruled === false && livingMaster(k) !== undefined)
+    k.overruledIn = null;
 }
 
 /** This node is the master of a paused cluster, by the row that it knows. */

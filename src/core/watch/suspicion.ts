@@ -177,6 +177,7 @@ export function ingestHearing(k: Keeper, arrived: Arrived): void {
   k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));
 }
 
+/** When that server's WAL receiver last had a message of the master; -Infinity = the answer shows none. */
 export function masterHeardAt(k: Keeper, arrived: Arrived): number {
   if (arrived.answer.kind !== 'observed') return Number.NEGATIVE_INFINITY;
   const { observation } = arrived.answer;

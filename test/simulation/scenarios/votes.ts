@@ -194,7 +194,7 @@ export const votes: readonly Scenario[] = [
       replacements: [
         ...one(
           'core/watch/suspicion.js',
-          'k.seenByPeerAt = Math.max(k.seenByPeerAt, arrived.sentAt - Math.max(0, age));',
+          'k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));',
           '',
         ),
         // The trace of its votes would do, and so would a notice.
