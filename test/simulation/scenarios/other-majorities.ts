@@ -44,11 +44,15 @@ export const otherMajorities: readonly Scenario[] = [
     },
     without: {
       rule: 'the end of a lease is proved on the voters that are left, too',
-      replacements: one(
-        'core/election/voting.js',
-        '= leaseOverAt(k, oldMaster)',
-        '= isForced(k) ? 0 : leaseOverAt(k, oldMaster)',
-      ),
+      replacements: [
+        ...one(
+          'core/election/voting.js',
+          '= leaseOverAt(k, oldMaster)',
+          '= isForced(k) ? 0 : leaseOverAt(k, oldMaster)',
+        ),
+        // A worker that knows that it stood still gives nobody up for T.
+        ...one('core/election/operator-word.js', 'k.awakeSince', 'k.startedAt'),
+      ],
       shows: /^S1: /,
     },
   },

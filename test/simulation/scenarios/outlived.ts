@@ -4,6 +4,7 @@
  */
 import { masterOutlivesRequest, removeNode, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
+import { trustsAtOnce } from './slow-requests.js';
 import type { Stage } from './stage.js';
 
 interface Course {
@@ -62,11 +63,14 @@ export const outlivedPromises: readonly Scenario[] = [
     },
     without: {
       rule: 'no row of another master takes a promise back',
-      replacements: one(
-        'core/ranking.js',
-        'registry?.promotions.some(({ epoch }) => epoch === told.epoch) !== true',
-        'told.epoch > (registry?.epoch ?? 0)',
-      ),
+      replacements: [
+        ...one(
+          'core/ranking.js',
+          'registry?.promotions.some(({ epoch }) => epoch === told.epoch) !== true',
+          'told.epoch > (registry?.epoch ?? 0)',
+        ),
+        ...trustsAtOnce,
+      ],
       shows: /^S[12]: /,
     },
   },
@@ -79,7 +83,10 @@ export const outlivedPromises: readonly Scenario[] = [
     },
     without: {
       rule: 'a new ballot goes on to tell of every promotion that may come',
-      replacements: one('core/ranking.js', 'toCome = obs.inRecovery ? promised(obs) : []', 'toCome = []'),
+      replacements: [
+        ...one('core/ranking.js', 'toCome = obs.inRecovery ? promised(obs) : []', 'toCome = []'),
+        ...trustsAtOnce,
+      ],
       shows: /^S[12]: /,
     },
   },

@@ -10,6 +10,7 @@ import {
 } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario, type Without } from './scenario.js';
+import { trustsAtOnce } from './slow-requests.js';
 import type { Stage } from './stage.js';
 import { pausesReplay, takesNoStandby } from './streams.js';
 
@@ -138,7 +139,7 @@ export const removedMeanwhile: readonly Scenario[] = [
       goesOn();
       othersGoOn(stage);
     },
-    without: mustEnd,
+    without: { ...mustEnd, replacements: [...mustEnd.replacements, ...trustsAtOnce] },
   },
   {
     name: 'I21 a node that is being promoted has passed the row of its removal on, and its worker dies',
@@ -210,7 +211,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion counts until its row is written, in recovery or not',
-      replacements: onlyInRecovery,
+      replacements: [...onlyInRecovery, ...trustsAtOnce],
       shows: /^S1: /,
     },
   },
