@@ -92,15 +92,16 @@ function fail(k: Keeper, turn: Turn, why: string): void {
   retire(k, turn);
 }
 
-/** A wait for a lease may lie between the word and now. */
-function isWordReadAgain(k: Keeper, turn: Turn, e: Election): boolean {
+/** Waits for a lease, for replay or for fencing_command may lie between an accepted loss and now: the word is read once more in this phase. */
+function awaitsWord(k: Keeper, turn: Turn, e: Election): boolean {
+  if (!e.lossAccepted) return false;
   const own = ownLink(k);
   if (!e.sent.has('word') && send(k, turn, own, { kind: 'read-word' })) e.sent.add('word');
-  return e.sent.has('word') && own.busy?.command.kind !== 'read-word';
+  return !e.sent.has('word') || own.busy?.command.kind === 'read-word';
 }
 
 function askFencing(k: Keeper, turn: Turn, e: Election): void {
-  if (e.hookAsked || (e.lossAccepted && !isWordReadAgain(k, turn, e))) return;
+  if (e.hookAsked || awaitsWord(k, turn, e)) return;
   e.hookAsked = true;
   const newMaster = k.settings.name;
   turn.effects.push({
@@ -180,10 +181,11 @@ function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   if (!e.wishRead) send(k, turn, own, { kind: 'read-wish' });
   else if (mustHold) {
     if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.sent.add('hold');
-  } else if (e.lossAccepted && !e.sent.has('word')) {
-    // Waits for a lease, for replay or for fencing_command may lie between the word and now.
-    if (send(k, turn, own, { kind: 'read-word' })) e.sent.add('word');
-  } else if (!e.sent.has('end-sessions') && send(k, turn, own, { kind: 'end-sessions' }))
+  } else if (
+    !awaitsWord(k, turn, e) &&
+    !e.sent.has('end-sessions') &&
+    send(k, turn, own, { kind: 'end-sessions' })
+  )
     e.sent.add('end-sessions');
 }
 

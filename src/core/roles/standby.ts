@@ -27,6 +27,7 @@ import { judgeSuspicion, watchMaster } from '../watch/suspicion.js';
 import { comeBack } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { isVoter } from './membership.js';
+import { isGone } from './starting.js';
 
 const readingLookMs = 500;
 const heirLookMs = 100;
@@ -34,8 +35,7 @@ const heirLookMs = 100;
 export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   const own = ownLink(k);
   if (own.session !== 'open') {
-    if (own.session === 'none' && own.failure !== null && own.failure !== 'speaks')
-      return enterDown(k, turn, false);
+    if (isGone(own)) return enterDown(k, turn, false);
     return;
   }
   watchVoters(k, turn);

@@ -10,7 +10,7 @@ import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, isIdle, note, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Voter } from '../types.js';
 import { ballotText } from '../votes/ballot.js';
-import { heldVoters, isNewlyHeld, isVoteGood, neededVotes } from '../votes/lease.js';
+import { heldLinks, isNewlyHeld, isVoteGood, neededVotes } from '../votes/lease.js';
 import {
   followConninfo,
   followsNobody,
@@ -144,10 +144,6 @@ export function outvotedBy(k: Keeper): Link | undefined {
 
 function showsHigherBallot(k: Keeper, link: Link): boolean {
   return link.obs !== null && isOutvoted(k, link.obs) && !isNewlyHeld(link);
-}
-
-export function heldLinks(k: Keeper): readonly Link[] {
-  return heldVoters(k).flatMap(({ name }) => linkOf(k, name) ?? []);
 }
 
 /**

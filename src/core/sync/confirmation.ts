@@ -5,10 +5,10 @@
  */
 import { observe } from '../links.js';
 import type { Confirmation } from '../master-state.js';
-import { heldLinks, isOutvoted } from '../roles/tending.js';
+import { isOutvoted } from '../roles/tending.js';
 import type { Keeper } from '../state.js';
 import { send, type Turn } from '../turn.js';
-import { neededVotes } from '../votes/lease.js';
+import { heldLinks, neededVotes } from '../votes/lease.js';
 import { wasHeldAt } from '../votes/renewal.js';
 
 /** To be asked once the row is seen on a majority; renews the votes that have not answered since. */

@@ -76,11 +76,7 @@ export const lapsedWords: readonly Scenario[] = [
     },
     without: {
       rule: 'the word is read once more before fencing_command',
-      replacements: one(
-        'core/election/promotion.js',
-        'e.lossAccepted && !isWordReadAgain(k, turn, e)',
-        'false',
-      ),
+      replacements: one('core/election/promotion.js', 'e.hookAsked || awaitsWord(k, turn, e)', 'e.hookAsked'),
       shows: /n2 decided command-/,
     },
   },

@@ -3,14 +3,16 @@ import { resetVotes, restartWorker, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { noTrace, silenceProves } from './waits.js';
-import { isResetOnWitness, setLeaseTtl, untilWordOf } from './words.js';
+import { hasNotice, isResetOnWitness, setLeaseTtl, untilWordOf } from './words.js';
 
 const standbys = ['n2', 'n3'];
 
 function untilNotice(stage: Stage, giver: string, voters: readonly string[]): void {
-  const standsOn = (voter: string) =>
-    [...stage.server(voter).sessions].some(({ owner, noticeTo }) => owner === giver && noticeTo === 'n1');
-  stage.until(`${giver} has given notice`, () => voters.every(standsOn), 15_000);
+  stage.until(
+    `${giver} has given notice`,
+    () => voters.every((voter) => hasNotice(stage, giver, voter)),
+    15_000,
+  );
 }
 
 function expectSameReign(stage: Stage): void {

@@ -3,14 +3,7 @@ import { mistakenly } from '../mutation.js';
 import { isFull } from './circumstances.js';
 import { landsInOtherDatabase } from './locks.js';
 import { one, type Scenario } from './scenario.js';
-import type { Stage } from './stage.js';
-import { renewsAndIsReset, untilWordOf } from './words.js';
-
-function hasNotice(stage: Stage, giver: string, voter: string): boolean {
-  return [...stage.server(voter).sessions].some(
-    ({ owner, noticeTo }) => owner === giver && noticeTo === 'n1',
-  );
-}
+import { hasNotice, renewsAndIsReset, untilWordOf } from './words.js';
 
 export const staleNotices: readonly Scenario[] = [
   {

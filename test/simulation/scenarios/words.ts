@@ -16,6 +16,13 @@ export function untilWordOf(stage: Stage, worker: string, voter: string, after =
   stage.run(2);
 }
 
+/** To n1. */
+export function hasNotice(stage: Stage, giver: string, voter: string): boolean {
+  return [...stage.server(voter).sessions].some(
+    ({ owner, noticeTo }) => owner === giver && noticeTo === 'n1',
+  );
+}
+
 /** By a reload. */
 export function setLeaseTtl(stage: Stage, name: string, leaseTtlMs: number): void {
   const host = stage.host(name);
