@@ -6,7 +6,7 @@ import { until } from '../../src/testbed/until.js';
 import { bareVoter } from '../support/bare-voter.js';
 import type { VoteSession } from '../support/vote-session.js';
 
-const { voter, locks, sessionOf } = bareVoter();
+const { voter, writable, locks, sessionOf } = bareVoter();
 const renew: Command = { kind: 'renew' };
 
 async function leaves(session: VoteSession, noticeTo: string | null): Promise<boolean> {
@@ -87,5 +87,21 @@ test('the same lock in the session of a client is none, and where that one has i
     await stranger.query('select 1');
   } finally {
     await stranger.end();
+  }
+});
+
+test('nor is it one in a prepared transaction, which has no session: nobody is ended for it', async () => {
+  await leaves(await sessionOf('n2'), 'n1');
+  const [lock] = await locks();
+  const sessionThere = (worker: string) => sessionOf(worker, 'postgres', 'postgres', writable());
+  const [master, other] = [await sessionThere('n1'), await sessionThere('n2')];
+  await writable().query(
+    `begin; select pg_advisory_xact_lock_shared(${lock?.classid}, ${lock?.objid}); prepare transaction 'alike'`,
+  );
+  try {
+    assert.equal(await isUnderNotice(master, 'end'), false);
+    assert.equal((await other.ask(renew)).kind, 'answer');
+  } finally {
+    await writable().query(`rollback prepared 'alike'`);
   }
 });

@@ -14,8 +14,8 @@ export function bareVoter() {
       `select classid, objid from pg_locks where locktype = 'advisory'`,
     );
 
-  async function sessionOf(worker: string, role = 'postgres', database = 'postgres'): Promise<VoteSession> {
-    const session = await new VoteSession(worker).opened(voter().conninfo(role), database);
+  async function sessionOf(worker: string, role = 'postgres', database = 'postgres', on = voter()) {
+    const session = await new VoteSession(worker).opened(on.conninfo(role), database);
     open.push(session);
     return session;
   }
@@ -33,5 +33,5 @@ export function bareVoter() {
     await until('no lock is left', async () => (await locks()).length === 0);
   });
   after(() => servers.remove());
-  return { voter, locks, sessionOf };
+  return { voter, writable: () => servers.master, locks, sessionOf };
 }

@@ -71,6 +71,7 @@ export class RegistryServers {
       'pg_keeper.keepalive_time': '1s',
       password_encryption: 'scram-sha-256',
       wal_retrieve_retry_interval: '100ms',
+      max_prepared_transactions: '1',
       fsync: 'off',
     };
     const port = await freePort(host);
