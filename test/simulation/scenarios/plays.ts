@@ -16,6 +16,7 @@ import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
 import { givenUp } from './given-up.js';
 import { handovers } from './handovers.js';
+import { heardMeanwhile } from './heard-meanwhile.js';
 import { hearsay } from './hearsay.js';
 import { lapsedWords } from './lapsed-words.js';
 import { lastLooks } from './last-looks.js';
@@ -142,6 +143,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'old-words': oldWords,
   'accepted-losses': acceptedLosses,
   'lapsed-words': lapsedWords,
+  'heard-meanwhile': heardMeanwhile,
   emptied,
   'slow-replay': slowReplay,
   'called-off': calledOff,
