@@ -65,6 +65,10 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
     note(k, turn, 'election-aborted', { why: 'the operator has taken the word back' });
     return abandon(k, turn, e, 0);
   }
+  if (!fenceable && e.lossAccepted && k.isLossOutdated) {
+    note(k, turn, 'election-aborted', { why: 'the master was heard since the loss was accepted' });
+    return abandon(k, turn, e, 0);
+  }
   switch (e.phase) {
     case 'fencing-command':
       return askFencing(k, turn, e);

@@ -4,7 +4,16 @@
  */
 
 import { parseConninfo } from '../conninfo.js';
-import { linkOf, masterLink, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
+import {
+  everybody,
+  linkOf,
+  masterLink,
+  observe,
+  ownLink,
+  seenSince,
+  voterNamed,
+  votersOf,
+} from '../links.js';
 import { remembering } from '../recent.js';
 import type { Arrived, Keeper, Link, Standby, Suspicion } from '../state.js';
 import { due, note, type Turn, wake } from '../turn.js';
@@ -181,7 +190,8 @@ export function ingestHearing(k: Keeper, arrived: Arrived): void {
 export function masterHeardAt(k: Keeper, arrived: Arrived): number {
   if (arrived.answer.kind !== 'observed') return Number.NEGATIVE_INFINITY;
   const { observation } = arrived.answer;
-  const master = k.registry?.master == null ? undefined : voterNamed(k, k.registry.master);
+  // Also one that an operator's word has given up.
+  const master = everybody(k.forced?.before ?? k.registry).get(k.registry?.master ?? '');
   const age = observation.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
   if (master === undefined || age < -clockSlackMs || !streamsFrom(observation, master))
     return Number.NEGATIVE_INFINITY;
