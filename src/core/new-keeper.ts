@@ -81,6 +81,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     wordAskedAt: Number.NEGATIVE_INFINITY,
     awakeSince: now,
     isLossOutdated: false,
+    fencingRuns: false,
     forced: null,
   };
 }

@@ -257,6 +257,8 @@ export interface Keeper {
   awakeSince: number;
   /** A master was seen since that word accepted a loss. */
   isLossOutdated: boolean;
+  /** fencing_command is under way, for this election or one before. */
+  fencingRuns: boolean;
   /** The registry without voters whose loss an operator accepted, for one election; null = none under way. */
   forced: { readonly before: Registry; readonly forced: Registry } | null;
 }

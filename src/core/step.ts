@@ -72,6 +72,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     if (k.role.kind === 'master') k.role.ownAliveAt = k.now;
   }
   if (event.kind === 'hint') for (const link of k.links.values()) hintLink(k, link.voter);
+  if (event.kind === 'hook-done' && event.hook === 'fencing') k.fencingRuns = false;
   if (event.kind === 'hook-done' && event.ran) {
     const { hook, event: cause, detail } = event;
     note(k, turn, event.ok ? 'command-done' : 'command-failed', { hook, event: cause, detail });

@@ -79,6 +79,8 @@ export class Host implements Machine {
   readonly mistakes = new Set<Mistake>();
   /** Does fencing_command succeed? */
   hookWorks = true;
+  /** How long it takes; null = as it comes. */
+  hookMs: number | null = null;
   /** How long a fresh copy takes; null = as the seed says. */
   copyMs: number | null = null;
   /** On that server its tries for the vote fail after the lock is taken. */
@@ -203,7 +205,8 @@ export class Host implements Machine {
     const isFencing = hook === 'fencing';
     const ok = !isFencing || this.hookWorks;
     const detail = ok ? '' : 'exit code 1';
-    this.world.after(isFencing || this.settings.poolPauseMs > 0 ? this.world.random.tail(100, 3000) : 0, () =>
+    const usualMs = isFencing || this.settings.poolPauseMs > 0 ? this.world.random.tail(100, 3000) : 0;
+    this.world.after((isFencing ? this.hookMs : null) ?? usualMs, () =>
       emit({ kind: 'hook-done', hook, event, ok, detail, ran: isFencing }),
     );
   }

@@ -24,7 +24,8 @@ export interface OperatorPlan {
     | 'resume'
     | 'maintenance'
     | 'end-maintenance'
-    | 'priority';
+    | 'priority'
+    | 'failover';
   readonly node: number;
   readonly wish: string;
 }
@@ -75,6 +76,23 @@ export function planOperators(
   return plans;
 }
 
+/** In one cluster of four people say `pgkeeper failover` during faults, on any node. They accept no loss, so it excuses nothing. */
+export function planWords(
+  random: Random,
+  { nodes }: Topology,
+  faults: readonly Fault[],
+): readonly OperatorPlan[] {
+  if (!random.chance(0.25)) return [];
+  return faults
+    .filter(({ ambush }) => ambush === null && random.chance(0.4))
+    .map(({ at }) => ({
+      at: Math.round(at + random.between(0, 20_000)),
+      kind: 'failover',
+      node: random.integer(0, nodes - 1),
+      wish: '',
+    }));
+}
+
 export function scheduleOperators(cluster: Cluster, plans: readonly OperatorPlan[]): void {
   for (const plan of plans) cluster.world.at(plan.at, () => perform(cluster, plan));
 }
@@ -87,6 +105,7 @@ const plannedWork: ReadonlySet<OperatorPlan['kind']> = new Set<OperatorPlan['kin
   'maintenance',
   'end-maintenance',
   'priority',
+  'failover',
 ]);
 
 function perform(cluster: Cluster, plan: OperatorPlan): void {
@@ -96,6 +115,7 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   // Nothing new is planned when all is to come to rest.
   if (cluster.healed && plannedWork.has(plan.kind)) return;
   if (plan.kind === 'resume') return resume(cluster);
+  if (plan.kind === 'failover') return sayWord(cluster, host.server);
   if (master === undefined) return;
   cluster.hurry(20_000);
   cluster.watchClosely(5000);
@@ -155,6 +175,18 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
       master.server.reload();
       return;
   }
+}
+
+/** So long the operator's session stays open. */
+const wordMs = 30_000;
+
+function sayWord({ world }: Cluster, server: Server): void {
+  if (server.life !== 'up' || server.writable) return;
+  world.say('operator', `failover on ${server.name}`);
+  server.operatorWord = false;
+  world.after(wordMs, () => {
+    server.operatorWord = null;
+  });
 }
 
 /**

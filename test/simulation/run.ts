@@ -14,6 +14,7 @@ import {
   endPlannedWork,
   type OperatorPlan,
   planOperators,
+  planWords,
   scheduleOperators,
 } from './operators.js';
 import { Random } from './random.js';
@@ -115,7 +116,10 @@ export function run(options: RunOptions): RunResult {
   const operations =
     options.operators === false
       ? []
-      : planOperators(new Random(seed, 4), topology, planned, until, options.operationKinds);
+      : [
+          ...planOperators(new Random(seed, 4), topology, planned, until, options.operationKinds),
+          ...planWords(new Random(seed, 9), topology, planned),
+        ];
   const onlyOperations = options.onlyOperations === undefined ? null : new Set(options.onlyOperations);
   cluster.start();
   schedule(cluster, faults);

@@ -23,7 +23,7 @@ export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boole
   if (word === null || k.now - word.heardAt > validMs || registry === null || k.now < suspectAfter)
     return false;
   const here = votersOf(k).filter((voter) => isHere(k, voter));
-  const acceptLoss = word.acceptLoss && !k.isLossOutdated;
+  const acceptLoss = isLossAccepted(k);
   const without = votersOf(k).filter((voter) => !here.includes(voter));
   const givesUp = acceptLoss && here.length < neededVotes(k);
   if (givesUp && !without.every((voter) => isSilent(k, turn, voter))) return false;
@@ -38,6 +38,11 @@ export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boole
   k.role.lossAccepted = acceptLoss;
   if (givesUp) goOnWith(k, registry, here);
   return true;
+}
+
+/** By the word as it was last read, unless a master has shown since it was said. */
+export function isLossAccepted(k: Keeper): boolean {
+  return k.word?.acceptLoss === true && !k.isLossOutdated;
 }
 
 /** There is a master again, and what it acknowledges nobody has given up: that word accepts no loss until it was seen to be taken back. */

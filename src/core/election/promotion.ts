@@ -20,6 +20,7 @@ import { nowhereConninfo } from '../watch/following.js';
 import { abandon, enterPhase, isFrozen } from './election-round.js';
 import { keepWaiting, mayWait, walkEpoch, walkEstablish, walkNames, willSync } from './new-epoch.js';
 import { won } from './new-master.js';
+import { isLossAccepted } from './operator-word.js';
 import { hasLetGo } from './voting.js';
 
 /**
@@ -61,12 +62,9 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
     note(k, turn, 'election-aborted', { why: 'a node that follows this one is out of hand' });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
-  if (!fenceable && e.lossAccepted && k.word?.acceptLoss !== true) {
-    note(k, turn, 'election-aborted', { why: 'the operator has taken the word back' });
-    return abandon(k, turn, e, 0);
-  }
-  if (!fenceable && e.lossAccepted && k.isLossOutdated) {
-    note(k, turn, 'election-aborted', { why: 'the master was heard since the loss was accepted' });
+  if (!fenceable && e.lossAccepted && !isLossAccepted(k)) {
+    const why = k.isLossOutdated ? 'the master was heard again' : 'the operator has taken the word back';
+    note(k, turn, 'election-aborted', { why });
     return abandon(k, turn, e, 0);
   }
   switch (e.phase) {
@@ -104,9 +102,11 @@ function awaitsWord(k: Keeper, turn: Turn, e: Election): boolean {
   return !e.sent.has('word') || own.busy?.command.kind === 'read-word';
 }
 
+/** One at a time: the command of an election that was given up may still run, and what it did then says nothing of now. */
 function askFencing(k: Keeper, turn: Turn, e: Election): void {
-  if (e.hookAsked || awaitsWord(k, turn, e)) return;
+  if (e.hookAsked || k.fencingRuns || awaitsWord(k, turn, e)) return;
   e.hookAsked = true;
+  k.fencingRuns = true;
   const newMaster = k.settings.name;
   turn.effects.push({
     kind: 'run-hook',
@@ -221,7 +221,12 @@ export function ingestPromotion(
   event: KeeperEvent,
   arrived: Arrived | null,
 ): void {
-  if (event.kind === 'hook-done' && event.hook === 'fencing' && e.phase === 'fencing-command') {
+  if (
+    event.kind === 'hook-done' &&
+    event.hook === 'fencing' &&
+    e.phase === 'fencing-command' &&
+    e.hookAsked
+  ) {
     if (event.ok) return enterPhase(k, e, 'promote');
     note(k, turn, 'fencing-command-failed', { detail: event.detail });
     return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'fencing_command failed');

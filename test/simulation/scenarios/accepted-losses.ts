@@ -31,11 +31,7 @@ export const acceptedLosses: readonly Scenario[] = [
     },
     without: {
       rule: 'a loss is accepted until a master is seen again',
-      replacements: one(
-        'core/election/operator-word.js',
-        'word.acceptLoss && !k.isLossOutdated',
-        'word.acceptLoss',
-      ),
+      replacements: one('core/election/operator-word.js', ' && !k.isLossOutdated', ''),
       shows: /^S[12]: /,
     },
   },
@@ -73,7 +69,7 @@ export const acceptedLosses: readonly Scenario[] = [
     },
     without: {
       rule: 'the word is read once more before the promotion',
-      replacements: one('core/election/promotion.js', 'k.word?.acceptLoss !== true', 'false'),
+      replacements: one('core/election/promotion.js', '!isLossAccepted(k)', 'false'),
       shows: /^S[12]: /,
     },
   },

@@ -76,7 +76,11 @@ export const lapsedWords: readonly Scenario[] = [
     },
     without: {
       rule: 'the word is read once more before fencing_command',
-      replacements: one('core/election/promotion.js', 'e.hookAsked || awaitsWord(k, turn, e)', 'e.hookAsked'),
+      replacements: one(
+        'core/election/promotion.js',
+        'k.fencingRuns || awaitsWord(k, turn, e)',
+        'k.fencingRuns',
+      ),
       shows: /n2 decided command-/,
     },
   },
