@@ -45,6 +45,8 @@ export interface Election extends Confirmation {
   file: string | null;
   wishRead: boolean;
   hookAsked: boolean;
+  /** A claim that sets the hold at once, whatever names it finds. */
+  mustHold: boolean;
   holdAskedAt: number;
   /** The hold was written in this election, and has shown. */
   holdWritten: boolean;

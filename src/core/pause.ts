@@ -27,7 +27,7 @@ export function trackPause(k: Keeper, turn: Turn): void {
   // So does one that this worker has not seen before: the worker before it may have died while it wrote the end.
   if (handoverIn(registry) !== null || k.pausedAt?.epoch !== epoch) k.pausedAt = inDoubt(k, epoch);
   else if (isDoubtOver(k, k.pausedAt.doubtedAt)) k.pausedAt = { epoch, version, established: false };
-  k.pausedAt.established = isPauseEstablished(k, neededVotes(k));
+  k.pausedAt.established = isEstablished(k);
   if (!k.saidPaused) {
     k.saidPaused = true;
     note(k, turn, 'cluster-paused');
@@ -49,9 +49,11 @@ export function isPausedMaster({ registry, settings }: Keeper): boolean {
 
 /** This node is the master of a pause that every election meets: neither a lapse nor a crash changes that. */
 export function isLeftAlone(k: Keeper): boolean {
-  return (
-    k.pausedAt !== null && k.registry?.master === k.settings.name && isPauseEstablished(k, neededVotes(k))
-  );
+  return k.pausedAt !== null && k.registry?.master === k.settings.name && isEstablished(k);
+}
+
+function isEstablished(k: Keeper): boolean {
+  return isPauseEstablished(k, neededVotes(k), k.role.kind === 'master' && hasLease(k));
 }
 
 /** The lease is gone: true = this master goes on all the same. */
@@ -78,7 +80,7 @@ export function endPause(k: Keeper, turn: Turn): void {
 
 /**
  * A row goes out by which others may stand, and its answer may get lost. Which version it gets is not known (people write rows, too): no pause
- * lets this master go on without its lease until its own server has told what stands there.
+ * lets this master go on without its lease until its own server has told what stands there. The same after a restart of that server.
  */
 export function doubtPause(k: Keeper): void {
   if (k.registry !== null && k.pausedAt !== null) k.pausedAt = inDoubt(k, k.registry.epoch);

@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { createFile, replaceFile } from './configuration-change.js';
+import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js';
 
@@ -40,11 +41,21 @@ export function wasHandingOver(dataDirectory: string): boolean {
 export const startedByOthers =
   'somebody else has started the server since its stop; it can only be elected again';
 
+/** By a worker or its guard. */
+export function isMarkedFenced(dataDirectory: string): boolean {
+  const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
+  return lastValue(entries, 'pg_keeper.fenced') === 'on';
+}
+
+export const fencedMeanwhile = 'the server was fenced before it could be started as the master it was';
+
 /**
  * Takes `standby.signal` away from a server whose handover is called off. Throws where somebody has started it since the stop: others have
  * taken that standby for one that stays so, and it may have followed another master. Asked again for one that is started in this very moment.
+ * Throws, too, where the guard has fenced it while this worker stood still (I18).
  */
 export function allowMasterAgain(dataDirectory: string): void {
+  if (isMarkedFenced(dataDirectory)) throw new Error(fencedMeanwhile);
   const signal = join(dataDirectory, 'standby.signal');
   const wasStarted = () =>
     serverProcesses(dataDirectory).length > 0 ||

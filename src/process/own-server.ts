@@ -6,7 +6,7 @@ import type { LostWal } from '../core/events.js';
 import type { Lsn } from '../core/lsn.js';
 import type { Emit, OwnServer } from '../ports.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
-import { type CleanStop, checkpointNow, startedByOthers } from './clean-stop.js';
+import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
 import type { KnownNode } from './known-nodes.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
@@ -111,6 +111,8 @@ export class LocalServer implements OwnServer {
   stop(deadlineMs: number): void {
     const stopped = (ok: boolean, detail: string, end: bigint | null) =>
       this.#emit({ kind: 'server-stopped', ok, detail, end: end === null ? null : (end as Lsn) });
+    // Of a handover before, after which somebody else has started the server.
+    this.#stopped = null;
     this.#control.stopCleanly(deadlineMs).then(
       (cleanStop) => {
         this.#stopped = cleanStop;
@@ -133,8 +135,7 @@ export class LocalServer implements OwnServer {
       this.#unmarked = null;
       const made = await finishUnfinished(this.#control, this.#nodeName);
       if (made !== '') this.#madeAnew = made;
-      if (as === 'master' && this.#retirements !== retirements)
-        throw new Error('the server was fenced before it could be started as the master it was');
+      if (as === 'master' && this.#retirements !== retirements) throw new Error(fencedMeanwhile);
       // One that was started and promoted since shows no recovery in pg_control.
       if (as === 'master' && stopped?.holds() === false) throw new Error(startedByOthers);
       await this.#control.start(startBoundMs, as);

@@ -1,8 +1,7 @@
 /** What became of a server, by its processes and files. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { wasHandingOver } from './clean-stop.js';
-import { lastValue, readConfigurationFile } from './configuration-file.js';
+import { isMarkedFenced, wasHandingOver } from './clean-stop.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { finishSwap, readUnfinished } from './copy/unfinished-data.js';
@@ -31,7 +30,6 @@ export function inspectServer(data: string): ServerCondition {
   const clean = isCleanEnd(readControlFile(data).state);
   // Looked at again after the files: a server that was started meanwhile is not stopped.
   if (serverProcesses(data).length > 0) return { kind: 'running' };
-  const marked =
-    lastValue(readConfigurationFile(join(data, 'postgresql.auto.conf')).entries, 'pg_keeper.fenced') === 'on';
-  return { kind: 'stopped', clean, standbySignal, fenced: marked || handingOver, unfinished: false };
+  const fenced = isMarkedFenced(data) || handingOver;
+  return { kind: 'stopped', clean, standbySignal, fenced, unfinished: false };
 }

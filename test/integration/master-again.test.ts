@@ -99,3 +99,13 @@ test('one that a supervisor has started stays a standby, whether it runs, was ki
   await master.stop();
   await assertStaysStandby();
 });
+
+test('one that its guard has fenced since the stop keeps its signal', async () => {
+  const { master } = servers;
+  await startAgain();
+  await master.query('select pg_promote()');
+  await stopForHandover();
+  control.markFenced(null);
+  await assert.rejects(control.start(boundMs, 'master'), /was fenced/);
+  assert.ok(existsSync(join(master.dataDirectory, 'standby.signal')));
+});

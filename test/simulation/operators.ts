@@ -3,6 +3,7 @@ import { isInMaintenance, openRequest, pauseOf } from '../../src/core/plan.js';
 import type { Registry } from '../../src/core/types.js';
 import { type Cluster, type Topology, voterOf, witnessOf } from './cluster.js';
 import type { Fault } from './fault-plan.js';
+import type { Host } from './host.js';
 import { withMaintenance, withOpenRequest, withPause, withPriority } from './planned-work-model.js';
 import type { Random } from './random.js';
 import type { Server } from './server.js';
@@ -115,7 +116,7 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   // Nothing new is planned when all is to come to rest.
   if (cluster.healed && plannedWork.has(plan.kind)) return;
   if (plan.kind === 'resume') return resume(cluster);
-  if (plan.kind === 'failover') return sayWord(cluster, host.server);
+  if (plan.kind === 'failover') return sayWord(cluster, host);
   if (master === undefined) return;
   cluster.hurry(20_000);
   cluster.watchClosely(5000);
@@ -180,8 +181,9 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
 /** So long the operator's session stays open. */
 const wordMs = 30_000;
 
-function sayWord({ world }: Cluster, server: Server): void {
-  if (server.life !== 'up' || server.writable) return;
+function sayWord({ world }: Cluster, { server, settings }: Host): void {
+  // One that may never lead would need another word after each fence.
+  if (server.life !== 'up' || server.writable || settings.priority === 0) return;
   world.say('operator', `failover on ${server.name}`);
   server.operatorWord = false;
   world.after(wordMs, () => {

@@ -42,6 +42,7 @@ export function startElection(
     file: null,
     wishRead: false,
     hookAsked: false,
+    mustHold: false,
     holdAskedAt: Number.NEGATIVE_INFINITY,
     holdWritten: false,
     byOperator: false,
@@ -130,8 +131,8 @@ export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   if (own.obs === null || own.obs.inRecovery || isUnderHold(k, e)) return;
   // Names while no row knows of a wish are the user's own and not read yet: the hold would take their place for good. A claim without an end
   // has nothing else to keep it from acknowledging beside somebody.
-  if (e.giveUpAt !== null && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '' && !meetsSync(k))
-    return;
+  const maySpare = e.giveUpAt !== null && !e.mustHold;
+  if (maySpare && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '' && !meetsSync(k)) return;
   if (!due(k, turn, e.holdAskedAt + holdEveryMs)) return;
   if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.holdAskedAt = k.now;
   else wake(k, turn, k.now + 5);
@@ -168,9 +169,15 @@ export function waitUnderHold(k: Keeper, turn: Turn, pauseMs = 0): void {
 
 /** A master whose lease lapsed while sync is on: hold, end sessions, ask again for a bounded time. */
 export function enterReclaim(k: Keeper, turn: Turn, lapsedAt: number): void {
-  startElection(k, turn, 'claim', lapsedAt - k.settings.leaseTtlMs, k.now);
+  claimUnderHold(k, turn, lapsedAt - k.settings.leaseTtlMs);
+}
+
+/** A claim that ends T after `since`, and whose first act is the hold. */
+export function claimUnderHold(k: Keeper, turn: Turn, since: number): void {
+  startElection(k, turn, 'claim', since, k.now);
   if (k.role.kind !== 'electing') return;
   k.role.round = 1;
+  k.role.mustHold = true;
   holdMeanwhile(k, turn, k.role);
 }
 

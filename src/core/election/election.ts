@@ -61,7 +61,11 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   }
   if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
-  if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) proveHoldMeanwhile(k, turn, e);
+  if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) {
+    // After a restart the guard goes by the time of the stop, which is earlier than the end of this claim.
+    if (e.mustHold && e.holdProven) return waitUnderHold(k, turn);
+    proveHoldMeanwhile(k, turn, e);
+  }
   for (let i = 0; i < phasesPerStep; i++) {
     const before = e.phase;
     walkPhase(k, turn, e);

@@ -283,6 +283,8 @@ export const handovers: readonly Scenario[] = [
     without: {
       rule: 'a pause that a worker has not seen before is in doubt',
       replacements: [
+        // The later rule would hide it.
+        ...one('core/plan.js', 'k.registry.syncNeeded === 0 && !leads', 'false'),
         ...one('core/pause.js', ' || k.pausedAt?.epoch !== epoch', ''),
         ...one('core/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'k.pausedAt?.epoch !== epoch'),
       ],

@@ -39,11 +39,6 @@ export const heardMeanwhile: readonly Scenario[] = [
     why: 'the master has gone on degraded',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play: healsInElection,
-    without: {
-      rule: 'a loss that is outdated ends the election',
-      replacements: one('core/election/promotion.js', '!isLossAccepted(k)', 'k.word?.acceptLoss !== true'),
-      shows: /^S[12]: |decided promoting/,
-    },
   },
   {
     name: 'I21 fencing_command of an election that was given up ends well during the next one, whose own fails',

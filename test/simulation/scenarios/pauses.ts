@@ -65,7 +65,7 @@ export const pauses: readonly Scenario[] = [
     },
     without: {
       rule: 'in a pause a restarted master without its votes stays under hold',
-      replacements: one('core/roles/starting.js', 'isLeftAlone(k) ? waitUnderHold(k, turn) : ', ''),
+      replacements: one('core/roles/starting.js', 'if (!isLeftAlone(k))', 'if (true)'),
       shows: /^L1: /,
     },
   },
@@ -83,8 +83,8 @@ export const pauses: readonly Scenario[] = [
       rule: 'a restarted master takes no writes without its votes, in a pause either',
       replacements: one(
         'core/roles/starting.js',
-        'waitUnderHold(k, turn)',
-        '(k.role = { ...newMaster(k, null, undefined), lapsedAt: k.now })',
+        'doubtPause(k);',
+        'return void (k.role = { ...newMaster(k, null, undefined), lapsedAt: k.now });',
       ),
       shows: /^S[13]: /,
     },
@@ -106,7 +106,7 @@ export const pauses: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim without an end holds commits whatever is set',
-      replacements: one('core/election/election-round.js', 'e.giveUpAt !== null && ', ''),
+      replacements: one('core/election/election-round.js', 'e.giveUpAt !== null && !e.mustHold', 'true'),
       shows: /^S[13]: /,
     },
   },

@@ -66,6 +66,7 @@ import { switchedOff } from './switched-off.js';
 import { syncSet } from './sync-set.js';
 import { takenAlong } from './taken-along.js';
 import { tooLate } from './too-late.js';
+import { unheldPauses } from './unheld-pauses.js';
 import { unnoticed } from './unnoticed.js';
 import { unproven } from './unproven.js';
 import { unresigned } from './unresigned.js';
@@ -148,6 +149,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'slow-replay': slowReplay,
   'called-off': calledOff,
   'taken-along': takenAlong,
+  'unheld-pauses': unheldPauses,
 };
 
 export function playNamed(text: string): Scenario {
