@@ -71,6 +71,7 @@ import { unnoticed } from './unnoticed.js';
 import { unproven } from './unproven.js';
 import { unresigned } from './unresigned.js';
 import { unseen } from './unseen.js';
+import { unseenStarts } from './unseen-starts.js';
 import { voterChanges } from './voters.js';
 import { votes } from './votes.js';
 import { witnesses } from './witnesses.js';
@@ -150,6 +151,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'called-off': calledOff,
   'taken-along': takenAlong,
   'unheld-pauses': unheldPauses,
+  'unseen-starts': unseenStarts,
 };
 
 export function playNamed(text: string): Scenario {
