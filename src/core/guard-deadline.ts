@@ -6,7 +6,7 @@ import { isUndecided, mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLaterTimeline } from './election/overtaken.js';
 import type { Election } from './election-state.js';
 import { linkOf, ownLink, votersOf } from './links.js';
-import { silenceBoundMs } from './own-server/own-server.js';
+import { mustFence, silenceBoundMs } from './own-server/own-server.js';
 import { isLeftAlone } from './pause.js';
 import { isAskedToPromote } from './ranking.js';
 import type { Keeper } from './state.js';
@@ -49,8 +49,11 @@ export function guardOrder(k: Keeper): GuardOrder {
     proven,
   });
   // Nobody is promoted beside it. A row by which others may stand goes out from a worker that holds the lease, and no pause counts from then on.
-  if ((role.kind === 'master' || (role.kind === 'down' && role.server === 'unknown')) && isLeftAlone(k))
-    return { kind: 'stand-down' };
+  if (role.kind === 'master' && isLeftAlone(k)) return { kind: 'stand-down' };
+  if (role.kind === 'down' && role.server === 'unknown' && isLeftAlone(k))
+    return role.wasMaster && mustFence(k)
+      ? endAt(role.since + failoverTimeMs(k.settings), false)
+      : { kind: 'stand-down' };
   // A frozen server whose worker dies: its votes are free at once, and others last saw the server before it froze.
   const silentUntil = ownLink(k).lastAlive + silenceBoundMs(k);
   switch (role.kind) {

@@ -6,6 +6,8 @@ import type { Voter } from './types.js';
 
 export interface Master {
   readonly kind: 'master';
+  /** Of its server: another one tells of a start that this worker has missed. */
+  readonly serverStartedAt: number | undefined;
   /** Since it got stuck: nothing is acknowledged here any more. */
   holdProven: boolean;
   readonly since: number;

@@ -96,7 +96,9 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
     return;
   }
   if (link.session === 'open') return back(k, turn, role.wasMaster);
-  const leftAlone = role.wasMaster && isLeftAlone(k);
+  // A pause stands for the lease of a server that cannot be looked at for T only: it may have been down, and be up beside its successor.
+  const leftAlone =
+    role.wasMaster && isLeftAlone(k) && !due(k, turn, role.since + failoverTimeMs(k.settings));
   // One that was stopped may be started at any moment.
   const mayWrite = role.server === 'unknown' || role.server === 'stopped-clean';
   if (role.wasMaster && mayWrite && !leftAlone && mustFence(k)) return lapseWhileDown(k, turn);

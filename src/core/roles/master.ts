@@ -19,7 +19,7 @@ import {
 } from '../links.js';
 import type { Master } from '../master-state.js';
 import { knowsOwnRow } from '../own-row.js';
-import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
+import { enterDown, mustFence, probeOwnServer, retire } from '../own-server/own-server.js';
 import { endPause, goesOnPaused, isLeftAlone } from '../pause.js';
 import { isInMaintenance } from '../plan.js';
 import { isOtherHistory, isSettled } from '../ranking.js';
@@ -59,6 +59,11 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   }
   const until = leaseUntil(k);
   if (until <= k.now && !goesOnPaused(k, turn, m)) return lapse(k, turn, m);
+  if (mustFence(k) && own.obs?.startedAt !== m.serverStartedAt) {
+    // It was down while this worker stood still, and its people may have ended the pause elsewhere.
+    k.role = { kind: 'starting', wasMaster: true };
+    return;
+  }
   if (until > k.now) {
     // After a gap there is a claim, in a pause too: it finds out whether anything is newer.
     if (m.lapsedAt !== null) return startElection(k, turn, 'claim', k.now, k.now);
