@@ -10,7 +10,7 @@ import { mustFence, silenceBoundMs } from './own-server/own-server.js';
 import { isLeftAlone } from './pause.js';
 import { isAskedToPromote } from './ranking.js';
 import type { Keeper } from './state.js';
-import { failoverTimeMs, leaseMarginMs, type Voter } from './types.js';
+import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from './types.js';
 import { hasLease, heldVoters, leaseUntil } from './votes/lease.js';
 
 export type GuardOrder =
@@ -36,8 +36,7 @@ export function guardOrder(k: Keeper): GuardOrder {
   const { role, registry } = k;
   // Alone in its cluster: nobody else can become master, so going on without a worker harms nobody. A node that is registered may vote from
   // the next row on.
-  if (registry !== null && votersOf(k).length <= 1 && registry.nodes.length <= 1)
-    return { kind: 'stand-down' };
+  if (registry !== null && isAlone(k, registry)) return { kind: 'stand-down' };
   const syncWished = (registry?.syncWished ?? 0) > 0;
   // The row of another master says nothing of this server: it may have been read after a promotion without the hold.
   const isInEffect = registry?.master === k.settings.name && registry.syncNeeded > 0;
@@ -99,6 +98,12 @@ export function guardOrder(k: Keeper): GuardOrder {
       // One that was started with a wrong database or name finds itself not registered, beside a master that has a guard.
       return { kind: role.removed === true && !isPromotedBefore(k) ? 'stand-down' : 'unchanged' };
   }
+}
+
+/** Not by the row of a cluster that another node is left alone in. */
+function isAlone(k: Keeper, { nodes }: Registry): boolean {
+  const isOwn = ({ name }: Voter) => name === k.settings.name;
+  return nodes.every(isOwn) && votersOf(k).every(isOwn);
 }
 
 /**

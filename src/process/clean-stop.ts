@@ -55,7 +55,8 @@ export const fencedMeanwhile = 'the server was fenced before it could be started
  * Throws, too, where the guard has fenced it while this worker stood still (I18).
  */
 export function allowMasterAgain(dataDirectory: string): void {
-  if (isMarkedFenced(dataDirectory)) throw new Error(fencedMeanwhile);
+  // A fence ends the handover; a mark beside one is of an earlier time.
+  if (isMarkedFenced(dataDirectory) && !wasHandingOver(dataDirectory)) throw new Error(fencedMeanwhile);
   const signal = join(dataDirectory, 'standby.signal');
   const wasStarted = () =>
     serverProcesses(dataDirectory).length > 0 ||

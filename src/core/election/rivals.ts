@@ -31,7 +31,10 @@ export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
   if (!e.sent.has('rivals')) {
     e.sent.add('rivals');
     const first = rivals(k, e).map(({ name }) => name);
-    note(k, turn, 'election-rivals', { rivals: first.join(', '), waitMs: Math.round(until - k.now) });
+    note(k, turn, 'election-rivals', {
+      rivals: first.join(', ') || 'some node',
+      waitMs: Math.round(until - k.now),
+    });
   }
   return isWaiting(k, turn, e, until);
 }

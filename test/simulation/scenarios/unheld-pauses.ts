@@ -7,7 +7,7 @@ import type { Stage } from './stage.js';
 
 const standbys = ['n2', 'n3'];
 
-function pauses(stage: Stage): void {
+export function pauses(stage: Stage): void {
   stage.writeThrough('n1');
   const row = stage.row('n1');
   stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
@@ -45,6 +45,9 @@ function isCutAgain(stage: Stage, others: readonly string[]): void {
   stage.cut('n1', others);
 }
 
+/** The guard of a paused master stands down, however long its server takes no session. */
+export const guardTrustsPause = one('core/guard-deadline.js', 'role.wasMaster && mustFence(k)', 'false');
+
 const seenAnyhow: Without = {
   rule: 'with k_r = 0 a pause counts only where a master with its lease has seen it on a majority',
   replacements: one('core/plan.js', 'k.registry.syncNeeded === 0 && !leads', 'false'),
@@ -72,7 +75,7 @@ export const unheldPauses: readonly Scenario[] = [
     },
     without: {
       rule: 'after a restart the pause does not count, and only a proven hold lets the claim go on',
-      replacements: one('core/roles/starting.js', 'doubtPause(k);', ''),
+      replacements: [...one('core/roles/starting.js', 'doubtPause(k);', ''), ...guardTrustsPause],
       shows: /^S1: /,
     },
   },

@@ -1,14 +1,11 @@
 /** Sync off: a paused master is started anew beside its successor, and its worker does not take that for a start (I29). */
-import { withPause } from '../planned-work-model.js';
 import { writesOn } from './circumstances.js';
-import type { Scenario } from './scenario.js';
+import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
+import { guardTrustsPause, pauses } from './unheld-pauses.js';
 
 function pausedAndAlone(stage: Stage): void {
-  stage.writeThrough('n1');
-  const row = stage.row('n1');
-  stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
-  stage.host('n1').hint();
+  pauses(stage);
   stage.run(5000);
   stage.isolate('n1');
   stage.run(40_000);
@@ -35,6 +32,15 @@ function startsAndRefusesWorker(stage: Stage): void {
   n1.accept = accept;
 }
 
+const withoutEnd: Without = {
+  rule: 'a pause stands for the lease of a server that takes no session for T only',
+  replacements: [
+    ...one('core/own-server/own-server.js', ' && !due(k, turn, role.since + failoverTimeMs(k.settings))', ''),
+    ...guardTrustsPause,
+  ],
+  shows: /^S1: /,
+};
+
 export const unseenStarts: readonly Scenario[] = [
   {
     name: 'I29 a paused master is stopped, replaced, started again, and lets its worker not in',
@@ -46,6 +52,7 @@ export const unseenStarts: readonly Scenario[] = [
       isReplaced(stage);
       startsAndRefusesWorker(stage);
     },
+    without: withoutEnd,
   },
   {
     name: 'I29 the same after a crash',
@@ -57,6 +64,7 @@ export const unseenStarts: readonly Scenario[] = [
       isReplaced(stage);
       startsAndRefusesWorker(stage);
     },
+    without: withoutEnd,
   },
   {
     name: 'I29 a paused master is stopped, replaced and started again while its worker stands still',
@@ -73,6 +81,11 @@ export const unseenStarts: readonly Scenario[] = [
       stage.host('n1').resumeWorker();
       stage.run(60_000);
       writesOn(stage, ['n2', 'n1'], 5000);
+    },
+    without: {
+      rule: 'a start that was missed is found by its time',
+      replacements: one('core/roles/master.js', 'own.obs?.startedAt !== m.serverStartedAt', 'false'),
+      shows: /^S1: /,
     },
   },
 ];
