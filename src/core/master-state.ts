@@ -6,8 +6,6 @@ import type { Voter } from './types.js';
 
 export interface Master {
   readonly kind: 'master';
-  /** Of its server: another one tells of a start that this worker has missed. */
-  readonly serverStartedAt: number | undefined;
   /** Since it got stuck: nothing is acknowledged here any more. */
   holdProven: boolean;
   readonly since: number;
@@ -135,6 +133,8 @@ export interface SeenPause {
   readonly version: number;
   /** It was on a majority. */
   established: boolean;
+  /** When this node was last master under it, with its lease. */
+  ledAt?: number;
   /** When a row went out by which others may stand. */
   readonly doubtedAt?: number;
 }

@@ -27,7 +27,8 @@ export function trackPause(k: Keeper, turn: Turn): void {
   // So does one that this worker has not seen before: the worker before it may have died while it wrote the end.
   if (handoverIn(registry) !== null || k.pausedAt?.epoch !== epoch) k.pausedAt = inDoubt(k, epoch);
   else if (isDoubtOver(k, k.pausedAt.doubtedAt)) k.pausedAt = { epoch, version, established: false };
-  k.pausedAt.established = isEstablished(k);
+  k.pausedAt.established = isPauseEstablished(k, neededVotes(k));
+  if (k.pausedAt.established && k.role.kind === 'master' && hasLease(k)) k.pausedAt.ledAt = k.now;
   if (!k.saidPaused) {
     k.saidPaused = true;
     note(k, turn, 'cluster-paused');
@@ -49,16 +50,24 @@ export function isPausedMaster({ registry, settings }: Keeper): boolean {
 
 /** This node is the master of a pause that every election meets: neither a lapse nor a crash changes that. */
 export function isLeftAlone(k: Keeper): boolean {
-  return k.pausedAt !== null && k.registry?.master === k.settings.name && isEstablished(k);
+  return (
+    k.pausedAt !== null && k.registry?.master === k.settings.name && isPauseEstablished(k, neededVotes(k))
+  );
 }
 
-function isEstablished(k: Keeper): boolean {
-  return isPauseEstablished(k, neededVotes(k), k.role.kind === 'master' && hasLease(k));
+/**
+ * Its server may acknowledge without the lease. With k_r = 0 nothing would stop it beside a successor, and one may have been elected whenever it was
+ * down: by an operator's word, or before that pause came. A session that has lasted since it led shows that it never was.
+ */
+export function mayGoOn(k: Keeper): boolean {
+  if (!isLeftAlone(k)) return false;
+  const hasLasted = ownLink(k).openedAt <= (k.pausedAt?.ledAt ?? Number.NEGATIVE_INFINITY);
+  return hasLasted || (k.registry?.syncNeeded ?? 0) > 0;
 }
 
 /** The lease is gone: true = this master goes on all the same. */
 export function goesOnPaused(k: Keeper, turn: Turn, m: Master): boolean {
-  if (!isLeftAlone(k)) return false;
+  if (!mayGoOn(k)) return false;
   if (m.lapsedAt === null) {
     m.lapsedAt = k.now;
     const held = heldVoters(k).length;
@@ -80,7 +89,7 @@ export function endPause(k: Keeper, turn: Turn): void {
 
 /**
  * A row goes out by which others may stand, and its answer may get lost. Which version it gets is not known (people write rows, too): no pause
- * lets this master go on without its lease until its own server has told what stands there. The same after a restart of that server.
+ * lets this master go on without its lease until its own server has told what stands there.
  */
 export function doubtPause(k: Keeper): void {
   if (k.registry !== null && k.pausedAt !== null) k.pausedAt = inDoubt(k, k.registry.epoch);

@@ -71,15 +71,13 @@ export function isPaused(k: Keeper): boolean {
 
 /**
  * Is the present pause on a majority? Then every election meets it, by the row it judges by, and nobody is promoted. A look is older
- * than the pause unless its row is at least as new as the first one in which this worker saw it. `leads`: this node is master, with its lease.
+ * than the pause unless its row is at least as new as the first one in which this worker saw it.
  */
-export function isPauseEstablished(k: Keeper, needed: number, leads: boolean): boolean {
+export function isPauseEstablished(k: Keeper, needed: number): boolean {
   const { pausedAt, role } = k;
   if (pausedAt === null || !isPaused(k) || k.registry === null) return false;
   if (k.registry.epoch !== pausedAt.epoch) return false;
   if (pausedAt.established) return true;
-  // An election may have judged before that row came, from a master that was started again: with k_r = 0 nothing else would stop that one.
-  if (k.registry.syncNeeded === 0 && !leads) return false;
   // As this master saw it flushed: what an election judges by is all that was flushed on whom it holds.
   if (role.kind === 'master' && role.establishedVersion >= pausedAt.version) return true;
   const shown = k.registry.voters.filter(({ name }) => {

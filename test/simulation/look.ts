@@ -80,7 +80,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     address,
     names: namesOf(configuration),
     fenced: configuration.fenced,
-    startedAt: Math.round(server.bornAt),
+    startedAt: Math.round(server.postmasterAt),
     birthAgeMs: server.clock.ageMs(server.bornAt),
     priority: configuration.priority,
     leaseTtlMs: server.machine.shownLeaseTtlMs,

@@ -4,6 +4,7 @@ import type { Cluster } from './cluster.js';
 import type { Host } from './host.js';
 import type { Effect } from './network-faults.js';
 import type { Server } from './server.js';
+import { restartAfterBackendCrash } from './shutdown.js';
 
 /** Supervisors start a worker again, as systemd does. */
 function reviveWorker(cluster: Cluster, host: Host): void {
@@ -82,7 +83,7 @@ export const processEffects = {
     };
   },
   'backend-crash': (_cluster, host) => {
-    host.server.restartAfterBackendCrash();
+    restartAfterBackendCrash(host.server);
     return null;
   },
   'restart-server': (cluster, host, fault) => {

@@ -56,6 +56,8 @@ export class Server extends Execution {
   // What a restart forgets.
   life: Life = 'down';
   bornAt = 0;
+  /** Stays where only the backends start over (P6). */
+  postmasterAt = 0;
   saidRefusal = '';
   inRecovery = true;
   readonly recovery: Recovery;
@@ -154,6 +156,7 @@ export class Server extends Execution {
     this.life = 'starting';
     this.incarnation += 1;
     this.bornAt = world.now;
+    this.postmasterAt = world.now;
     this.cleanShutdown = false;
     this.handingOver = false;
     this.inRecovery = this.standbySignal;
@@ -230,14 +233,6 @@ export class Server extends Execution {
     for (const session of this.sessions) session.connection.vanish(1);
     for (const sender of this.senders) sender.connection.vanish(1);
     this.recovery.receiver?.connection?.vanish(0);
-  }
-
-  /** One backend died: shared memory is made anew by the same postmaster, which comes back by itself. */
-  restartAfterBackendCrash(): void {
-    if (this.life !== 'up' || this.frozen) return;
-    this.say('a backend crashed: the postmaster starts over');
-    this.down(false);
-    this.start();
   }
 
   /** pg_ctl stop -m fast. */

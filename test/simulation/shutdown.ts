@@ -1,4 +1,4 @@
-/** How a modelled server shuts down cleanly: sessions end, commits under way are finished, then comes the checkpoint. */
+/** How a modelled server ends by itself. Cleanly: sessions end, commits under way are finished, then comes the checkpoint. */
 import type { Server } from './server.js';
 
 export const checkpointSize = 120;
@@ -44,4 +44,14 @@ function afterCommits(server: Server, action: () => void): void {
 function end(server: Server): void {
   server.say('is shut down');
   server.down(true);
+}
+
+/** One backend died: shared memory is made anew by the same postmaster, which comes back by itself. */
+export function restartAfterBackendCrash(server: Server): void {
+  if (server.life !== 'up' || server.frozen) return;
+  const { postmasterAt } = server;
+  server.say('a backend crashed: the postmaster starts over');
+  server.down(false);
+  server.start();
+  server.postmasterAt = postmasterAt;
 }

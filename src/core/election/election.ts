@@ -10,7 +10,7 @@ import type { Election } from '../election-state.js';
 import type { KeeperEvent } from '../events.js';
 import { ownLink } from '../links.js';
 import { retire } from '../own-server/own-server.js';
-import { isLeftAlone, isPausedMaster } from '../pause.js';
+import { isPausedMaster, mayGoOn } from '../pause.js';
 import type { Arrived, Keeper, Link } from '../state.js';
 import { due, note, send, type Turn } from '../turn.js';
 import { holdNames } from '../types.js';
@@ -49,7 +49,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     return abandon(k, turn, e, 0);
   }
   if (e.giveUpAt !== null && isUndecided(e) && due(k, turn, e.giveUpAt)) {
-    if (isLeftAlone(k)) {
+    if (mayGoOn(k)) {
       releaseVotes(k, turn);
       k.role = newPausedMaster(k);
       return;
@@ -75,9 +75,9 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   watchOthers(k, turn, e);
 }
 
-/** That pause may be on no majority, and with k_r = 0 nothing but the hold stops this server once its guard stands down (I4). */
+/** That pause may be on no majority, or over elsewhere, and with k_r = 0 nothing but the hold stops this server once its guard stands down (I4). */
 function needsProof(k: Keeper): boolean {
-  return isPausedMaster(k) && k.registry?.syncNeeded === 0 && !isLeftAlone(k);
+  return isPausedMaster(k) && k.registry?.syncNeeded === 0 && !mayGoOn(k);
 }
 
 function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {

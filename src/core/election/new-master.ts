@@ -13,7 +13,6 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
   for (const name of k.registry?.syncMembers ?? []) streamingAt.set(name, k.now);
   return {
     kind: 'master',
-    serverStartedAt: k.own.obs?.startedAt,
     since: k.now,
     oldMaster,
     handover: null,

@@ -3,7 +3,7 @@
  * majority. The synchronous set is master-sync.ts, membership is membership.ts.
  */
 
-import { enterReclaim, startElection } from '../election/election-round.js';
+import { claimUnderHold, enterReclaim, startElection } from '../election/election-round.js';
 import { letOthersLeave } from '../election/new-epoch.js';
 import type { KeeperEvent } from '../events.js';
 import { decideHandover, ingestHandover } from '../handover/handover.js';
@@ -19,7 +19,7 @@ import {
 } from '../links.js';
 import type { Master } from '../master-state.js';
 import { knowsOwnRow } from '../own-row.js';
-import { enterDown, mustFence, probeOwnServer, retire } from '../own-server/own-server.js';
+import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
 import { endPause, goesOnPaused, isLeftAlone } from '../pause.js';
 import { isInMaintenance } from '../plan.js';
 import { isOtherHistory, isSettled } from '../ranking.js';
@@ -59,11 +59,6 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   }
   const until = leaseUntil(k);
   if (until <= k.now && !goesOnPaused(k, turn, m)) return lapse(k, turn, m);
-  if (mustFence(k) && own.obs?.startedAt !== m.serverStartedAt) {
-    // It was down while this worker stood still, and its people may have ended the pause elsewhere.
-    k.role = { kind: 'starting', wasMaster: true };
-    return;
-  }
   if (until > k.now) {
     // After a gap there is a claim, in a pause too: it finds out whether anything is newer.
     if (m.lapsedAt !== null) return startElection(k, turn, 'claim', k.now, k.now);
@@ -188,6 +183,7 @@ function leaves(k: Keeper, m: Master, voter: Voter): boolean {
 }
 
 function lapse(k: Keeper, turn: Turn, m: Master): void {
+  if (isLeftAlone(k)) return claimUnderHold(k, turn, k.now);
   const { registry } = k;
   const held = heldVoters(k).length;
   const details = { held, voters: votersOf(k).length, needed: neededVotes(k) };

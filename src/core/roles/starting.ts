@@ -4,7 +4,7 @@ import { claimUnderHold, startElection } from '../election/election-round.js';
 import { newMaster } from '../election/new-master.js';
 import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links.js';
 import { enterDown, enterStandby, lapseWhileDown, mustFence } from '../own-server/own-server.js';
-import { doubtPause, isLeftAlone } from '../pause.js';
+import { isLeftAlone } from '../pause.js';
 import type { Keeper, Link } from '../state.js';
 import { note, type Turn } from '../turn.js';
 import { hasLease, releaseVotes } from '../votes/lease.js';
@@ -48,10 +48,8 @@ export function decideStarting(k: Keeper, turn: Turn): void {
   }
   const wasMaster = k.role.kind === 'starting' && k.role.wasMaster === true;
   if (wasMaster && mustFence(k)) {
-    if (!isLeftAlone(k)) return lapseWhileDown(k, turn);
     // Its people may have ended the pause elsewhere while it was down: it stays, and takes no writes before it has its votes again.
-    doubtPause(k);
-    return claimUnderHold(k, turn, k.now);
+    return isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : lapseWhileDown(k, turn);
   }
   startElection(k, turn, 'claim', k.now, own.obsAt);
 }

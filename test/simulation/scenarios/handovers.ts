@@ -1,23 +1,13 @@
 /** Switchovers that somebody disturbs between the stop of the master and the votes of its target (I28). */
 import { openRequest, pauseOf } from '../../../src/core/plan.js';
 import type { Registry } from '../../../src/core/types.js';
-import { withPause, withPriority } from '../planned-work-model.js';
+import { withPriority } from '../planned-work-model.js';
 import { isStartedAsMaster, makesStandbyMaster } from './called-off.js';
 import { askSwitchover, insistOnSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
+import { anyPause, paused, writePause } from './pausing.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 import { remembersLetGo } from './waits.js';
-
-function writePause(stage: Stage, pause: 'on' | 'ending'): void {
-  const row = stage.row('n1');
-  stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, pause));
-}
-
-function paused(stage: Stage): void {
-  writePause(stage, 'on');
-  stage.host('n1').hint();
-  stage.run(5000);
-}
 
 function workerDiesBeforeCut(stage: Stage): void {
   stage.host('n1').killWorker();
@@ -28,7 +18,10 @@ function workerDiesBeforeCut(stage: Stage): void {
 
 const pauseIsBelieved: Without = {
   rule: 'when a row goes out by which others may stand no pause counts until a later look',
-  replacements: one('core/pause.js', 'k.pausedAt = inDoubt(k, k.registry.epoch)', ''),
+  replacements: [
+    ...one('core/pause.js', 'k.pausedAt = inDoubt(k, k.registry.epoch)', ''),
+    ...anyPause.replacements,
+  ],
   shows: /S1/,
 };
 
@@ -283,8 +276,7 @@ export const handovers: readonly Scenario[] = [
     without: {
       rule: 'a pause that a worker has not seen before is in doubt',
       replacements: [
-        // The later rule would hide it.
-        ...one('core/plan.js', 'k.registry.syncNeeded === 0 && !leads', 'false'),
+        ...anyPause.replacements,
         ...one('core/pause.js', ' || k.pausedAt?.epoch !== epoch', ''),
         ...one('core/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'k.pausedAt?.epoch !== epoch'),
       ],

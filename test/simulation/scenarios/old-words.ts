@@ -1,16 +1,14 @@
 /** An operator's word on a pause that was true when it was said, in a session that stays open (I29). */
 import { pauseOf } from '../../../src/core/plan.js';
-import { withPause } from '../planned-work-model.js';
 import { insistOnSwitchover, writesOn } from './circumstances.js';
+import { paused } from './pausing.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
 /** In a pause n1 is stopped, an operator says on n2 that it is down, and it is started before n2 stands. */
 function isBackAfterWord(stage: Stage): void {
   const row = stage.row('n1');
-  stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
-  stage.host('n1').hint();
-  stage.run(5000);
+  paused(stage);
   stage.server('n1').stop(() => undefined);
   stage.run(2000);
   stage.server('n2').overruled = stage.row('n2').version;

@@ -1,20 +1,10 @@
 /** A paused cluster, whose people do as they like with its servers (I29). */
-import { withPause } from '../planned-work-model.js';
+
 import { mustServe, writesOn } from './circumstances.js';
+import { anySession, pausedAndAlone } from './pausing.js';
 import { one, type Scenario } from './scenario.js';
 import { barmanStreams } from './settings.js';
 import type { Stage } from './stage.js';
-
-/** In a pause n1 is cut off from all but these, and goes on. */
-function pausedAndAlone(stage: Stage, ...withIt: readonly string[]): void {
-  const row = stage.row('n1');
-  stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
-  stage.host('n1').hint();
-  stage.run(5000);
-  for (const name of ['n1', ...withIt]) stage.isolate(name);
-  for (const name of withIt) stage.heal('n1', [name]);
-  stage.run(40_000);
-}
 
 /** Its people stop its server. */
 function stoppedInPause(stage: Stage, ...withIt: readonly string[]): void {
@@ -65,7 +55,7 @@ export const pauses: readonly Scenario[] = [
     },
     without: {
       rule: 'in a pause a restarted master without its votes stays under hold',
-      replacements: one('core/roles/starting.js', 'if (!isLeftAlone(k))', 'if (true)'),
+      replacements: one('core/roles/starting.js', 'isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : ', ''),
       shows: /^L1: /,
     },
   },
@@ -83,9 +73,9 @@ export const pauses: readonly Scenario[] = [
       rule: 'a restarted master takes no writes without its votes, in a pause either',
       replacements: one(
         'core/roles/starting.js',
-        'doubtPause(k);',
-        'return void (k.role = { ...newMaster(k, null, undefined), lapsedAt: k.now });',
-      ),
+        'claimUnderHold(k, turn, k.now)',
+        '(k.role = { ...newMaster(k, null, undefined), lapsedAt: k.now })',
+      ).concat(anySession.replacements),
       shows: /^S[13]: /,
     },
   },

@@ -1,18 +1,12 @@
 /** Sync off: a paused master is started anew beside its successor, and goes on without a guard under a hold that is not in force (I4, I29). */
-import { withPause } from '../planned-work-model.js';
+
 import { writesOn } from './circumstances.js';
-import { one, type Scenario, type Without } from './scenario.js';
+import { anyPause, anySession, pausedAndAlone, writePause } from './pausing.js';
+import type { Scenario } from './scenario.js';
 import { barmanStreams } from './settings.js';
 import type { Stage } from './stage.js';
 
 const standbys = ['n2', 'n3'];
-
-export function pauses(stage: Stage): void {
-  stage.writeThrough('n1');
-  const row = stage.row('n1');
-  stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
-  stage.host('n1').hint();
-}
 
 /** Its checkpointer is in a long fsync. Clients come only when more than T has passed since the start. */
 function writesLongAfterStart(stage: Stage, meanwhile: () => void = () => undefined): void {
@@ -29,7 +23,8 @@ function bootsWhileFencing(stage: Stage, others: readonly string[]): void {
   stage.run(30_000);
   stage.writeThrough('n1');
   stage.cut('n1', others);
-  pauses(stage);
+  writePause(stage, 'on');
+  stage.host('n1').hint();
   stage.run(100);
   stage.powerOff('n1');
   stage.host('n2').hookMs = 20_000;
@@ -45,25 +40,13 @@ function isCutAgain(stage: Stage, others: readonly string[]): void {
   stage.cut('n1', others);
 }
 
-/** The guard of a paused master stands down, however long its server takes no session. */
-export const guardTrustsPause = one('core/guard-deadline.js', 'role.wasMaster && mustFence(k)', 'false');
-
-const seenAnyhow: Without = {
-  rule: 'with k_r = 0 a pause counts only where a master with its lease has seen it on a majority',
-  replacements: one('core/plan.js', 'k.registry.syncNeeded === 0 && !leads', 'false'),
-  shows: /^S1: /,
-};
-
 export const unheldPauses: readonly Scenario[] = [
   {
     name: 'I4 a pause is ended elsewhere by a true word, the master is started again, and its checkpointer is busy',
     why: 'its claim has no end and no guard, and a hold that shows keeps no commit waiting yet',
     setting: { nodes: 3, names: '' },
     play(stage) {
-      pauses(stage);
-      stage.run(5000);
-      stage.isolate('n1');
-      stage.run(40_000);
+      pausedAndAlone(stage);
       stage.server('n1').stop(() => undefined);
       stage.run(8000);
       stage.server('n2').overruled = stage.row('n2').version;
@@ -73,11 +56,7 @@ export const unheldPauses: readonly Scenario[] = [
       stage.server('n1').start();
       writesLongAfterStart(stage);
     },
-    without: {
-      rule: 'after a restart the pause does not count, and only a proven hold lets the claim go on',
-      replacements: [...one('core/roles/starting.js', 'doubtPause(k);', ''), ...guardTrustsPause],
-      shows: /^S1: /,
-    },
+    without: anyPause,
   },
   {
     name: 'I29 a master boots with a pause that nobody had, and the candidate gets that row during fencing_command',
@@ -87,7 +66,7 @@ export const unheldPauses: readonly Scenario[] = [
       bootsWhileFencing(stage, standbys);
       writesLongAfterStart(stage, () => isCutAgain(stage, standbys));
     },
-    without: seenAnyhow,
+    without: anySession,
   },
   {
     name: 'I29 the same, and no checkpointer is busy: its names ask for a receiver that is no node',
@@ -104,6 +83,6 @@ export const unheldPauses: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n1'], 10_000);
       stage.wishNames('');
     },
-    without: seenAnyhow,
+    without: anySession,
   },
 ];

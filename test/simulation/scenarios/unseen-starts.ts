@@ -1,19 +1,13 @@
 /** Sync off: a paused master is started anew beside its successor, and its worker does not take that for a start (I29). */
-import { writesOn } from './circumstances.js';
-import { one, type Scenario, type Without } from './scenario.js';
+import { mustServe, writesOn } from './circumstances.js';
+import { anySession, pausedAndAlone } from './pausing.js';
+import type { Scenario } from './scenario.js';
+import { barmanStreams } from './settings.js';
 import type { Stage } from './stage.js';
-import { guardTrustsPause, pauses } from './unheld-pauses.js';
-
-function pausedAndAlone(stage: Stage): void {
-  pauses(stage);
-  stage.run(5000);
-  stage.isolate('n1');
-  stage.run(40_000);
-}
 
 /** By a word that is true, and is taken back before n1 is started again. */
-function isReplaced(stage: Stage): void {
-  stage.run(8000);
+function isReplaced(stage: Stage, afterMs = 8000): void {
+  stage.run(afterMs);
   stage.server('n2').overruled = stage.row('n2').version;
   stage.untilMaster('n2', 30_000);
   stage.server('n2').overruled = null;
@@ -32,14 +26,20 @@ function startsAndRefusesWorker(stage: Stage): void {
   n1.accept = accept;
 }
 
-const withoutEnd: Without = {
-  rule: 'a pause stands for the lease of a server that takes no session for T only',
-  replacements: [
-    ...one('core/own-server/own-server.js', ' && !due(k, turn, role.since + failoverTimeMs(k.settings))', ''),
-    ...guardTrustsPause,
-  ],
-  shows: /^S1: /,
-};
+/** It was marked, and comes up read-only: its people take the signal away, and start it once more. */
+function isStartedTwice(stage: Stage): void {
+  const n1 = stage.server('n1');
+  n1.stop(() => undefined);
+  isReplaced(stage, 30_000);
+  n1.start();
+  stage.run(20_000);
+  stage.expect('n1 is a standby', n1.life === 'up' && n1.inRecovery);
+  n1.stop(() => undefined);
+  stage.until('n1 is down', () => n1.life === 'down');
+  n1.standbySignal = false;
+  n1.start();
+  stage.until('n1 is up', () => n1.life === 'up');
+}
 
 export const unseenStarts: readonly Scenario[] = [
   {
@@ -82,10 +82,69 @@ export const unseenStarts: readonly Scenario[] = [
       stage.run(60_000);
       writesOn(stage, ['n2', 'n1'], 5000);
     },
-    without: {
-      rule: 'a start that was missed is found by its time',
-      replacements: one('core/roles/master.js', 'own.obs?.startedAt !== m.serverStartedAt', 'false'),
-      shows: /^S1: /,
+    without: anySession,
+  },
+  {
+    name: 'I29 a paused master is replaced, comes up as a standby, is made writable by hand, and its checkpointer is busy',
+    why: 'its claim ends as a paused master, without a guard and without a proof of the hold',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      pausedAndAlone(stage);
+      isStartedTwice(stage);
+      stage.server('n1').checkpointerBusyUntil = stage.now + 90_000;
+      stage.run(60_000);
+      writesOn(stage, ['n2', 'n1'], 5000);
+    },
+    without: anySession,
+  },
+  {
+    name: 'I29 the same, and no checkpointer is busy: its names ask for a receiver that is no node',
+    why: 'no hold is set at all',
+    setting: { nodes: 6, names: '', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      barmanStreams(stage);
+      stage.wishNames('barman');
+      stage.run(30_000);
+      pausedAndAlone(stage, 'n6');
+      // That receiver is cut off with n1.
+      stage.server('n2').alterSystem({ userNames: '' });
+      stage.server('n2').reload();
+      isStartedTwice(stage);
+      stage.run(60_000);
+      writesOn(stage, ['n2', 'n1'], 5000);
+      stage.wishNames('');
+    },
+    without: anySession,
+  },
+  {
+    name: 'I25 a paused master that is cut off is restarted twice',
+    why: 'the second stop meets a claim under a proven hold, and no pause that counts',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const n1 = stage.server('n1');
+      pausedAndAlone(stage);
+      for (let i = 0; i < 2; i++) {
+        n1.stop(() => n1.start());
+        stage.run(60_000);
+      }
+      stage.expectNotDecided('server-retired', 'n1');
+      stage.heal('n1');
+      mustServe(stage, 60_000);
+    },
+  },
+  {
+    name: 'I25 a paused master that is cut off loses the session of its worker twice',
+    why: 'its server was never down',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      pausedAndAlone(stage);
+      for (let i = 0; i < 2; i++) {
+        stage.endSessionOn('n1', 'n1');
+        stage.run(60_000);
+      }
+      stage.expectNotDecided('server-retired', 'n1');
+      stage.heal('n1');
+      mustServe(stage, 60_000);
     },
   },
 ];

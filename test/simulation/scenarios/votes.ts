@@ -1,4 +1,6 @@
 /** Votes and the lease: when a vote may be given (A10), when it is given back (B3, B6), who may still believe in one (A11, A12). */
+
+import { restartAfterBackendCrash } from '../shutdown.js';
 import { expectDead, leaveSession, resetVotes, seemsDead, takesNobody } from './circumstances.js';
 import { killWorkerAndGuard, withoutGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
@@ -75,7 +77,7 @@ export const votes: readonly Scenario[] = [
       stage.server('n1').connectionsFull = true;
       stage.untilDecision('n2', 'votes-refused');
       stage.cut('n1', 'n3');
-      stage.server('n3').restartAfterBackendCrash();
+      restartAfterBackendCrash(stage.server('n3'));
       stage.server('n1').connectionsFull = false;
       stage.writeAll();
       for (const name of ['n2', 'n3'])
@@ -104,7 +106,7 @@ export const votes: readonly Scenario[] = [
       takesNobody(stage, 'n1');
       stage.untilDecision('n3', 'votes-refused');
       stage.cut('n1', 'n3');
-      stage.server('n3').restartAfterBackendCrash();
+      restartAfterBackendCrash(stage.server('n3'));
       stage.at('n3', 'votes-held', () => stage.expect('n1 is dead', !stage.server('n1').writable));
       stage.untilMaster('n3');
       stage.run(2000);
