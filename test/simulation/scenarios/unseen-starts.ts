@@ -1,6 +1,6 @@
 /** Sync off: a paused master is started anew beside its successor, and its worker does not take that for a start (I29). */
 import { mustServe, writesOn } from './circumstances.js';
-import { anySession, pausedAndAlone } from './pausing.js';
+import { anySession, pausedAndAlone, withoutEnd } from './pausing.js';
 import type { Scenario } from './scenario.js';
 import { barmanStreams } from './settings.js';
 import type { Stage } from './stage.js';
