@@ -22,6 +22,7 @@ import { lapsedWords } from './lapsed-words.js';
 import { lastLooks } from './last-looks.js';
 import { lastRow } from './last-row.js';
 import { lateCommits } from './late-commits.js';
+import { lateProofs } from './late-proofs.js';
 import { lateWords } from './late-words.js';
 import { leftSessions } from './left-sessions.js';
 import { liveness } from './liveness.js';
@@ -152,6 +153,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'taken-along': takenAlong,
   'unheld-pauses': unheldPauses,
   'unseen-starts': unseenStarts,
+  'late-proofs': lateProofs,
 };
 
 export function playNamed(text: string): Scenario {

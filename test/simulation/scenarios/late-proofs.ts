@@ -1,0 +1,42 @@
+/** Sync off: the guard ends a paused master whose hold is in force, because its worker is late to go by that (I25, I29). */
+import { mustServe } from './circumstances.js';
+import { paused, pausedAndAlone } from './pausing.js';
+import type { Scenario } from './scenario.js';
+
+export const lateProofs: readonly Scenario[] = [
+  {
+    name: 'I25 a paused master is restarted in nearly T while a standby is down',
+    why: 'the proof of its hold is asked for when the guard has acted',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      paused(stage);
+      stage.powerOff('n3');
+      stage.run(20_000);
+      stage.server('n1').stop(() => undefined);
+      stage.run(13_000);
+      stage.server('n1').start();
+      stage.run(60_000);
+      stage.expectNotDecided('server-retired', 'n1');
+      mustServe(stage, 60_000);
+    },
+  },
+  {
+    name: 'I25 a paused master that is cut off is restarted, and its worker right after',
+    why: 'the guard goes by the time of the stop, the next worker by the end of its own claim',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      pausedAndAlone(stage);
+      stage.server('n1').stop(() => undefined);
+      stage.run(2000);
+      stage.server('n1').start();
+      stage.until('n1 is up', () => stage.server('n1').life === 'up');
+      stage.host('n1').stopWorker();
+      stage.run(1000);
+      stage.host('n1').startWorker();
+      stage.run(60_000);
+      stage.expectNotDecided('server-retired', 'n1');
+      stage.heal('n1');
+      mustServe(stage, 60_000);
+    },
+  },
+];
