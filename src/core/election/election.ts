@@ -63,7 +63,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
   if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) {
     // After a restart the guard goes by the time of the stop, which is earlier than the end of this claim.
-    if (e.mustHold && e.holdProven) return waitUnderHold(k, turn);
+    if (e.holdProven) return waitUnderHold(k, turn);
     proveHoldMeanwhile(k, turn, e);
   }
   for (let i = 0; i < phasesPerStep; i++) {
@@ -81,7 +81,7 @@ function needsProof(k: Keeper): boolean {
 }
 
 function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {
-  if (e.holdProven || !isUnderHold(k, e) || !due(k, turn, e.holdAskedAt + k.settings.keepaliveTimeMs / 2))
+  if (e.holdProven || !isUnderHold(k, e) || !due(k, turn, e.holdAskedAt + k.settings.keepaliveTimeMs / 10))
     return;
   if (send(k, turn, ownLink(k), { kind: 'prove-hold' })) e.holdAskedAt = k.now;
 }

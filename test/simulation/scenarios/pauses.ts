@@ -38,7 +38,10 @@ export const pauses: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim in a pause waits under hold',
-      replacements: one('core/election/election.js', 'isPausedMaster(k) && isHeld', 'false'),
+      replacements: [
+        ...one('core/election/election.js', 'isPausedMaster(k) && isHeld', 'false'),
+        ...one('core/election/election.js', 'if (e.holdProven)', 'if (false)'),
+      ],
       shows: /^L1: /,
     },
   },
