@@ -39,4 +39,21 @@ export const lateProofs: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
   },
+  {
+    name: 'I25 the worker of a paused master that is cut off is restarted twice',
+    why: 'the hold of the one before passes for names of the user: it is not written again, and so never proven',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      pausedAndAlone(stage);
+      for (let i = 0; i < 2; i++) {
+        stage.host('n1').stopWorker();
+        stage.run(1000);
+        stage.host('n1').startWorker();
+        stage.run(60_000);
+      }
+      stage.expectNotDecided('server-retired', 'n1');
+      stage.heal('n1');
+      mustServe(stage, 60_000);
+    },
+  },
 ];
