@@ -131,7 +131,7 @@ export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   if (own.obs === null || own.obs.inRecovery || isUnderHold(k, e)) return;
   // Names while no row knows of a wish are the user's own and not read yet: the hold would take their place for good. A claim without an end
   // has nothing else to keep it from acknowledging beside somebody.
-  const maySpare = e.giveUpAt !== null && !e.mustHold;
+  const maySpare = e.giveUpAt !== null && !e.mustHold && own.obs.names !== holdNames;
   if (maySpare && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '' && !meetsSync(k)) return;
   if (!due(k, turn, e.holdAskedAt + holdEveryMs)) return;
   if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.holdAskedAt = k.now;
