@@ -28,7 +28,9 @@ export function trackPause(k: Keeper, turn: Turn): void {
   if (handoverIn(registry) !== null || k.pausedAt?.epoch !== epoch) k.pausedAt = inDoubt(k, epoch);
   else if (isDoubtOver(k, k.pausedAt.doubtedAt)) k.pausedAt = { epoch, version, established: false };
   k.pausedAt.established = isPauseEstablished(k, neededVotes(k));
-  if (k.pausedAt.established && k.role.kind === 'master' && hasLease(k)) k.pausedAt.ledAt = k.now;
+  // Votes that are had again after a lapse are no lease before a claim has looked.
+  const leads = k.role.kind === 'master' && k.role.lapsedAt === null && hasLease(k);
+  if (k.pausedAt.established && leads) k.pausedAt.ledAt = k.now;
   if (!k.saidPaused) {
     k.saidPaused = true;
     note(k, turn, 'cluster-paused');

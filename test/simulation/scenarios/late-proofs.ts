@@ -1,7 +1,7 @@
 /** Sync off: the guard ends a paused master whose hold is in force, because its worker is late to go by that (I25, I29). */
 import { mustServe } from './circumstances.js';
 import { paused, pausedAndAlone } from './pausing.js';
-import type { Scenario } from './scenario.js';
+import { one, type Scenario } from './scenario.js';
 
 export const lateProofs: readonly Scenario[] = [
   {
@@ -18,6 +18,11 @@ export const lateProofs: readonly Scenario[] = [
       stage.run(60_000);
       stage.expectNotDecided('server-retired', 'n1');
       mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'the proof is asked for soon after the hold',
+      replacements: one('core/election/election.js', 'keepaliveTimeMs / 10', 'keepaliveTimeMs / 2'),
+      shows: /decided server-retired/,
     },
   },
   {
@@ -38,6 +43,11 @@ export const lateProofs: readonly Scenario[] = [
       stage.heal('n1');
       mustServe(stage, 60_000);
     },
+    without: {
+      rule: 'a claim in a pause loses its end as soon as its hold is proven',
+      replacements: one('core/election/election.js', 'if (e.holdProven)', 'if (e.mustHold && e.holdProven)'),
+      shows: /decided server-retired/,
+    },
   },
   {
     name: 'I25 the worker of a paused master that is cut off is restarted twice',
@@ -54,6 +64,11 @@ export const lateProofs: readonly Scenario[] = [
       stage.expectNotDecided('server-retired', 'n1');
       stage.heal('n1');
       mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'a hold that is found is written again',
+      replacements: one('core/election/election-round.js', ' && own.obs.names !== holdNames', ''),
+      shows: /decided server-retired/,
     },
   },
 ];
