@@ -10,3 +10,5 @@ interface Usage {
 export function readArguments<Config extends Pick<ParseArgsConfig, 'args' | 'options'>>(
   config: Config & Usage,
 ): ReturnType<typeof parseArgs<Config & { allowPositionals: true }>>;
+
+export function wrongUsage(message: string, usage: string): never;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
 /** Says what is wrong, then the usage. */
-function wrongUsage(message, usage) {
+export function wrongUsage(message, usage) {
   console.error(`${message}\n\n${usage}`);
   process.exit(2);
 }

@@ -40,7 +40,7 @@ wall clock of all programs of one host.
 | told | reason codes of \`pgkeeper events\`, per node, in the order of their first time (xN = so often), without those about single links. *master* is the one when the fault came, *next* the one at the end |
 
 Each case must also end whole by itself once the fault is over: one master, every node streams from it, synchronous replication as wished,
-every vote held. Run one file with \`npm run faults -- cuts\`. Needs root, and iproute2, nftables, perl, a C compiler; what is missing is said and left out.
+every vote held. Run one file with \`npm run faults -- cuts\`, one case with \`npm run faults -- --case 'a standby crashes'\`. Needs root, and iproute2, nftables, perl, a C compiler; what is missing is said and left out.
 
 ${suitesOf(all)}`;
 }

@@ -3,7 +3,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { readArguments } from './arguments.mjs';
+import { readArguments, wrongUsage } from './arguments.mjs';
 import { pageOf } from './fault-page.mjs';
 import { keepServersInMemory } from './memory-folder.mjs';
 import { measurePace } from './pace.mjs';
@@ -12,11 +12,12 @@ import { anyServer, build, compile, installDependencies, root } from './setup.mj
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          the files of test/faults whose path contains it (default: all, and docs/faults.md is written)
+  --case TEXT      only the cases whose name contains it, as docs/faults.md has them
   --bin DIR        PostgreSQL's programs in DIR
   --records FILE   keeps there what was measured, with every event, as JSON lines`;
 const { values, positionals } = readArguments({
   usage,
-  options: { bin: { type: 'string' }, records: { type: 'string' } },
+  options: { case: { type: 'string' }, bin: { type: 'string' }, records: { type: 'string' } },
   positionals: 1,
 });
 const [pattern = ''] = positionals;
@@ -34,6 +35,8 @@ const order = 'cuts five-hosts links freezes workers standbys clocks resources d
 );
 const place = (file) => [...order, basename(file, '.test.js')].indexOf(basename(file, '.test.js'));
 const files = filesIn('faults', pattern).sort((a, b) => place(a) - place(b));
+if (files.length === 0)
+  wrongUsage(`no file has "${pattern}" in its path; there are ${order.join(', ')}`, usage);
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-faults-'));
 const recordsPath = join(folder, 'records');
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -45,6 +48,7 @@ for (const file of files) {
     environment: {
       ...(programs !== null && { PGKEEPER_TEST_BIN: programs }),
       PGKEEPER_FAULT_RECORDS: recordsPath,
+      PGKEEPER_FAULT_CASE: values.case ?? '',
       ...paceOf(1),
     },
     timeoutMs: 20 * minute,
@@ -56,11 +60,13 @@ const records = existsSync(recordsPath)
       .split('\n')
       .map((line) => JSON.parse(line))
   : [];
+if (records.length === 0 && values.case !== undefined && total.failed === 0)
+  wrongUsage(`no case has "${values.case}" in its name`, usage);
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
 const page = pageOf(records, { began, minutes, failed: total.failed });
-if (pattern === '' && records.some(({ measured }) => measured !== null))
+if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
   writeFileSync(join(root, 'docs', 'faults.md'), page);
 else console.log(`\n${page}`);
 finish();

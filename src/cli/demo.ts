@@ -147,6 +147,11 @@ async function keepRunning(cluster: TestCluster): Promise<void> {
   print(`  ${ownProgram()} explain -d "${conninfos[0]}"`);
   for (const { name, server } of cluster.nodes)
     print(`  kill -9 $(head -1 ${server.dataDirectory}/postmaster.pid)   # ${name} dies`);
+  print('Nobody starts a worker again that you kill here, as systemd would. By hand:');
+  for (const { name, worker } of cluster.nodes) {
+    print(`  ${name}: pid ${worker.pid}, log ${worker.logPath}`);
+    print(`    ${ownProgram()} ${worker.command.map(shellWord).join(' ')}`);
+  }
   await new Promise(() => setInterval(() => undefined, 60_000));
 }
 

@@ -75,6 +75,8 @@ export type KeeperEvent =
       readonly kind: 'server-inspected';
       readonly server: 'running' | 'stopped-clean' | 'crashed';
       readonly standby: boolean;
+      /** It passes for crashed, and was ended on purpose. */
+      readonly isFenced?: boolean;
     }
   /** Every process of the own server is gone and it can only start as a standby. */
   | { readonly kind: 'server-retired'; readonly ok: boolean; readonly detail: string }

@@ -11,6 +11,8 @@ export const reasons = {
   'server-stopped':
     'the own server was shut down cleanly; keeping the lease for up to {waitMs} ms in case it is a restart',
   'server-crashed': 'the own server crashed',
+  'server-found-fenced':
+    'the own server is down and marked as fenced: its guard or an earlier worker has ended it, or it has ended since',
   'server-frozen': 'the own server answered no new connection for {silentMs} ms; ending it',
   'server-retired':
     'the own server takes no session any more and can only come back as a standby; votes given back',
@@ -146,6 +148,7 @@ export function sentence(record: Pick<ReasonRecord, 'code' | 'details'>): string
 const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'server-lost',
   'server-crashed',
+  'server-found-fenced',
   'server-frozen',
   'server-refuses',
   'server-retire-failed',

@@ -52,6 +52,7 @@ export class LocalServer implements OwnServer {
           // One that was never a node is no worker's business, however it ended: nobody would lead it out of recovery again.
           server: server.fenced || (!server.clean && this.#isNode()) ? 'crashed' : 'stopped-clean',
           standby: server.standbySignal,
+          isFenced: server.fenced,
         });
       },
       () => this.#emit({ kind: 'server-inspected', server: 'running', standby: false }),

@@ -39,16 +39,10 @@ export class TestWorker {
     return this.#child?.pid ?? null;
   }
 
-  isRunning(): boolean {
-    return this.#child !== null && this.#child.exitCode === null && this.#child.signalCode === null;
-  }
-
-  start(extra: readonly string[] = [], environment: Readonly<Record<string, string>> = {}): void {
-    const { program } = this;
+  /** What follows the program on its command line. */
+  get command(): readonly string[] {
     const { server, conninfo } = this.#options;
-    const log = openSync(this.logPath, 'a');
-    const args = [
-      program,
+    return [
       'worker',
       '-D',
       server.dataDirectory,
@@ -56,9 +50,17 @@ export class TestWorker {
       conninfo,
       '--bin-directory',
       server.installation.binDirectory,
-      ...extra,
     ];
-    const { namespace } = server;
+  }
+
+  isRunning(): boolean {
+    return this.#child !== null && this.#child.exitCode === null && this.#child.signalCode === null;
+  }
+
+  start(extra: readonly string[] = [], environment: Readonly<Record<string, string>> = {}): void {
+    const log = openSync(this.logPath, 'a');
+    const args = [this.program, ...this.command, ...extra];
+    const { namespace } = this.#options.server;
     const [command, before] =
       namespace === null ? [process.execPath, []] : ['ip', ['netns', 'exec', namespace, process.execPath]];
     this.#child = spawn(command, [...before, ...args], {

@@ -21,7 +21,7 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
   step('worker killed for good: the guard ends the server', {}, async (scene) => {
     scene.strike();
     await scene.master.worker.kill();
-    return takenOver(scene, ['master-ready']);
+    return takenOver(scene, ['master-ready', 'server-found-fenced']);
   });
 
   step('worker and guard killed, no worker for 6 s', {}, async (scene) => {

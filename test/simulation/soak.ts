@@ -1,6 +1,7 @@
 /** `npm run soak`: fresh seeds for as long as you like, or one of them again. --help shows the options. */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
-import { readArguments } from '#arguments';
+import { readArguments, wrongUsage } from '#arguments';
+import { mutations } from './mutations.js';
 import { replay } from './replay.js';
 import { soak, soakThread } from './soak-threads.js';
 import type { Variant } from './variant.js';
@@ -36,6 +37,16 @@ const { values } = readArguments({
   },
   args: isMainThread ? process.argv.slice(2) : [],
 });
+
+for (const name of ['shrink', 'only', 'operations'] as const)
+  if (values[name] && values.seed === undefined) wrongUsage(`--${name} needs --seed`, usage);
+for (const name of ['minutes', 'seeds', 'jobs'] as const)
+  if (Number(values[name]) === 0) wrongUsage(`--${name} 0 would test nothing`, usage);
+for (const text of [values.mutation, values.like]) {
+  const names = mutations.map(({ name }) => name);
+  if (text !== undefined && !names.some((name) => name.includes(text)))
+    wrongUsage(`no mutation has "${text}" in its name. There are:\n  ${names.join('\n  ')}`, usage);
+}
 
 const variant: Variant = {
   mutation: values.mutation ?? null,

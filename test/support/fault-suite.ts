@@ -52,6 +52,7 @@ export async function takenOver(scene: FaultScene, codes: Expected['codes']): Pr
 
 /** `npm test` runs a part of the suite, `npm run faults` all of it. */
 const quickOnly = process.env['PGKEEPER_FAULTS'] === 'quick';
+const partOfName = process.env['PGKEEPER_FAULT_CASE'] ?? '';
 const eventsBoundMs = 15_000;
 
 export function faultSuite(title: string, options: SceneOptions, declare: (step: Case) => void): void {
@@ -63,7 +64,7 @@ export function faultSuite(title: string, options: SceneOptions, declare: (step:
   const cases: { readonly name: string; readonly add: () => void }[] = [];
   let scene: FaultScene;
   declare((name, { quick = false, whyNot = null }, run) => {
-    if (quickOnly && !quick) return;
+    if ((quickOnly && !quick) || !name.includes(partOfName)) return;
     const add = () =>
       test(name, async (context) => {
         if (whyNot !== null) {

@@ -190,7 +190,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
   if (isHandingOver(role)) return afterHandover(k, turn, ingestHandoverStop(k, turn, role, event));
   switch (event.kind) {
     case 'server-inspected':
-      return ingestInspection(k, turn, role, event.server, event.standby);
+      return ingestInspection(k, turn, role, event);
     case 'server-retired':
       if (!event.ok) {
         note(k, turn, 'server-retire-failed', { detail: event.detail });
@@ -232,12 +232,11 @@ function ingestInspection(
   k: Keeper,
   turn: Turn,
   role: Down,
-  server: 'running' | 'stopped-clean' | 'crashed',
-  standby: boolean,
+  { server, standby, isFenced }: Extract<KeeperEvent, { kind: 'server-inspected' }>,
 ): void {
   if (role.server !== 'unknown' && role.server !== 'stopped-clean') return;
   if (server === 'crashed') {
-    if (role.saidLeft !== true) note(k, turn, 'server-crashed');
+    if (role.saidLeft !== true) note(k, turn, isFenced === true ? 'server-found-fenced' : 'server-crashed');
     // Without standby.signal it would come up writable: it may only start as a standby that follows nobody.
     // Its people have T to start it as it is; then the votes are needed where somebody may overrule the pause.
     if (role.wasMaster && isLeftAlone(k) && k.now - role.since < failoverTimeMs(k.settings))
