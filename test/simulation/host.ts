@@ -31,7 +31,8 @@ export type Mistake =
   | 'holders-uncounted'
   | 'left-sessions-stay'
   | 'error-keeps-session'
-  | 'looks-read-node-info';
+  | 'looks-read-node-info'
+  | 'rowless-takes-changes';
 
 export interface HostWatcher {
   decided(host: Host, record: ReasonRecord, state: string): void;

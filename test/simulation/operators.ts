@@ -5,6 +5,7 @@ import { type Cluster, type Topology, voterOf, witnessOf } from './cluster.js';
 import type { Fault } from './fault-plan.js';
 import type { Host } from './host.js';
 import { withMaintenance, withOpenRequest, withPause, withPriority } from './planned-work-model.js';
+import { awaitsItsRow } from './promotion-model.js';
 import type { Random } from './random.js';
 import type { Server } from './server.js';
 import { shapedRow } from './shapes.js';
@@ -274,7 +275,7 @@ export function addWitness(cluster: Cluster, place: number): void {
 /** add_node and del_node as an operator runs them on the master: the wish only, locally committed. */
 function changeNodes(server: Server, change: (row: Registry) => Registry | null): boolean {
   const row = server.row;
-  if (!server.writable || row === null) return false;
+  if (!server.writable || row === null || awaitsItsRow(server)) return false;
   const next = change(row);
   if (next === null) return false;
   server.writeRow(shapedRow({ ...next, version: row.version + 1 }));

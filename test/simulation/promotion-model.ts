@@ -1,5 +1,7 @@
 /** How a worker asks its server to promote itself: `promote` of src/postgres/commands.ts. */
 import type { Command } from '../../src/core/effects.js';
+import { ballotOf } from '../../src/core/votes/ballot.js';
+import type { Server } from './server.js';
 import { type Session, toItsEnd } from './session.js';
 
 export function* promote(
@@ -27,4 +29,10 @@ function* ask({ server }: Session): Generator<number | null, void> {
   server.reload();
   const until = world.now + 100;
   while (server.inRecovery && world.now < until) yield 2;
+}
+
+/** Promoted by an election, and without the row of it: extension/sql/triggers/cluster_state_forward.sql refuses what people change. */
+export function awaitsItsRow({ row, branch, configuration }: Server): boolean {
+  const isRowless = branch.tli > (row?.promotions.at(-1)?.timeline ?? branch.tli);
+  return isRowless && ballotOf(configuration.primaryConninfo) > (row?.epoch ?? 0);
 }

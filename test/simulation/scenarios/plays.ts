@@ -44,6 +44,7 @@ import { otherMajorities } from './other-majorities.js';
 import { otherRows } from './other-rows.js';
 import { otherTtl } from './other-ttl.js';
 import { outlivedPromises } from './outlived.js';
+import { outnumbered } from './outnumbered.js';
 import { ownWal } from './own-wal.js';
 import { ownWord } from './own-word.js';
 import { passedOver } from './passed-over.js';
@@ -154,6 +155,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'unheld-pauses': unheldPauses,
   'unseen-starts': unseenStarts,
   'late-proofs': lateProofs,
+  outnumbered,
 };
 
 export function playNamed(text: string): Scenario {
