@@ -3,6 +3,7 @@
 import type { SyncRow } from './effects.js';
 import type { Lsn } from './lsn.js';
 import type { Confirmation } from './master-state.js';
+import type { Registry } from './types.js';
 
 export type ElectionPhase =
   | 'gather'
@@ -61,5 +62,7 @@ export interface Election extends Confirmation {
   sent: Set<string>;
   writtenLsn: Lsn | null;
   sync: SyncRow | null;
+  /** The row in force when the freeze ended. The witness that kept it may be out of hand by the row of the epoch. */
+  judgedBy: Registry | null;
   readonly marks: Map<string, number>;
 }

@@ -32,7 +32,8 @@ function* ask({ server }: Session): Generator<number | null, void> {
 }
 
 /** Promoted by an election, and without the row of it: extension/sql/triggers/cluster_state_forward.sql refuses what people change. */
-export function awaitsItsRow({ row, branch, postmasterConfiguration }: Server): boolean {
+export function awaitsItsRow({ row, branch, configuration, postmasterConfiguration }: Server): boolean {
   const isRowless = branch.tli > (row?.promotions.at(-1)?.timeline ?? branch.tli);
-  return isRowless && ballotOf(postmasterConfiguration.primaryConninfo) > (row?.epoch ?? 0);
+  const ballots = [configuration, postmasterConfiguration].map((one) => ballotOf(one.primaryConninfo));
+  return isRowless && Math.max(...ballots) > (row?.epoch ?? 0);
 }

@@ -7,6 +7,8 @@ create function pgkeeper.cluster_state_forward() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
+declare
+  elected boolean := false;
 begin
   if new.epoch < old.epoch or new.version < old.version then
     raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
@@ -14,9 +16,16 @@ begin
       using errcode = 'object_not_in_prerequisite_state';
   end if;
   if current_setting('application_name') not like 'pgk %'
-     and ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
-     and coalesce((select coalesce(substring(s.setting from 'pgkeeper:(\d+)')::numeric, 0) > old.epoch
-                   from pg_settings s where s.name = 'primary_conninfo'), true) then
+     and ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer then
+    -- In force, or in the files alone: the reload after the request may never come. Who may not read both is refused.
+    elected := not (has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute')
+                    and exists (select from pg_settings s where s.name = 'primary_conninfo'));
+    if not elected then
+      elected := exists (select from (select s.name, s.setting from pg_settings s union all select f.name, f.setting from pg_file_settings f) c
+                         where c.name = 'primary_conninfo' and substring(c.setting from 'pgkeeper:(\d+)')::numeric > old.epoch);
+    end if;
+  end if;
+  if elected then
     raise exception 'this server has just been promoted, and is not the master yet'
       using errcode = 'object_not_in_prerequisite_state',
             detail = 'The registry can be changed when its worker has written the new epoch.',

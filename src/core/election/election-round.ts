@@ -53,6 +53,7 @@ export function startElection(
     writtenLsn: null,
     flushedAt: null,
     sync: null,
+    judgedBy: null,
     marks: new Map(),
   };
   k.leads = false;

@@ -152,6 +152,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     tookMs: Math.round(k.now - e.phaseAt),
     lsn: formatLsn(obs.received),
   });
+  e.judgedBy = registry;
   enterPhase(k, e, firstOfPromotion(k, e));
 }
 

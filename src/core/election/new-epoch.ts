@@ -141,7 +141,7 @@ function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean
 export function willSync(k: Keeper, e: Election): boolean {
   const { registry } = k;
   if (registry === null) return false;
-  const basis = rowInForce(k, ownLink(k).obs?.registry ?? registry);
+  const basis = basisOf(k, e, ownLink(k).obs?.registry ?? registry);
   const isWished = [registry, basis].some((row) => syncOfNewEpoch(k, e, row).wished > 0);
   return registry.syncWished > 0 || isWished || lagsWithSync(k, e);
 }
@@ -155,10 +155,15 @@ function lagsWithSync(k: Keeper, e: Election): boolean {
   return rows.some((row) => row.syncWished > 0 || (ours !== null && compareRegistry(row, ours) < 0));
 }
 
+/** Never older than the row that this election was judged by: a vote that came after that keeps the lease, and nobody has compared its log. */
+function basisOf(k: Keeper, { judgedBy }: Election, ours: Registry): Registry {
+  return rowInForce(k, judgedBy !== null && compareRegistry(judgedBy, ours) > 0 ? judgedBy : ours);
+}
+
 export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
   const ours = ownLink(k).obs?.registry ?? null;
   if (ours === null || e.sent.has('epoch')) return;
-  const basis = k.forced?.forced ?? rowInForce(k, ours);
+  const basis = k.forced?.forced ?? basisOf(k, e, ours);
   if (e.cause === 'claim' && e.sync === null && awaitUnseen(k, turn, e, syncRowOf(basis))) return;
   e.sync ??= syncOfNewEpoch(k, e, basis);
   const isLess = e.sync.members.length < basis.syncMembers.length;
