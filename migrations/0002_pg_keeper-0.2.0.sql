@@ -1077,15 +1077,16 @@ begin
         new.epoch, new.version, old.epoch, old.version
       using errcode = 'object_not_in_prerequisite_state';
   end if;
-  if current_setting('application_name') not like 'pgk %'
-     and ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
-     and coalesce((select coalesce(substring(s.setting from 'pgkeeper:(\d+)')::numeric, 0) > old.epoch
-                   from pg_settings s where s.name = 'primary_conninfo'), true) then
-    raise exception 'this server has just been promoted, and is not the master yet'
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
       using errcode = 'object_not_in_prerequisite_state',
-            detail = 'The registry can be changed when its worker has written the new epoch.',
-            hint = 'Try again in a moment. If it stays so, start the worker of this server. If this server is to leave its cluster for good: '
-                   'ALTER SYSTEM RESET primary_conninfo; SELECT pg_reload_conf();';
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If it stays so, see pgkeeper status for who is master. On a server that has left its cluster for good, '
+                   'in this session: SET pg_keeper.edit_promoted = on.';
   end if;
   if new.version = old.version and new is distinct from old then
     new.version := pgkeeper.next_version(old.version);

@@ -1,6 +1,5 @@
 /** How a worker asks its server to promote itself: `promote` of src/postgres/commands.ts. */
 import type { Command } from '../../src/core/effects.js';
-import { ballotOf } from '../../src/core/votes/ballot.js';
 import type { Server } from './server.js';
 import { type Session, toItsEnd } from './session.js';
 
@@ -31,9 +30,7 @@ function* ask({ server }: Session): Generator<number | null, void> {
   while (server.inRecovery && world.now < until) yield 2;
 }
 
-/** Promoted by an election, and without the row of it: extension/sql/triggers/cluster_state_forward.sql refuses what people change. */
-export function awaitsItsRow({ row, branch, configuration, postmasterConfiguration }: Server): boolean {
-  const isRowless = branch.tli > (row?.promotions.at(-1)?.timeline ?? branch.tli);
-  const ballots = [configuration, postmasterConfiguration].map((one) => ballotOf(one.primaryConninfo));
-  return isRowless && Math.max(...ballots) > (row?.epoch ?? 0);
+/** Promoted, and without the row of it: extension/sql/triggers/cluster_state_forward.sql refuses what people change. */
+export function awaitsItsRow({ row, branch }: Server): boolean {
+  return branch.tli > (row?.promotions.at(-1)?.timeline ?? branch.tli);
 }

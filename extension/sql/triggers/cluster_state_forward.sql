@@ -1,36 +1,28 @@
 -- cluster_state only moves forward: epoch and version never fall, and a change raises the version by one if the writer has not.
 -- However the row came to be locked, by a function or by hand, its transaction gives way to the worker that must write here.
--- A server that an election has promoted takes no change of people before the row of its epoch. It may lack rows that a witness has; with versions of
--- its own it would pass for having them, and bring voters of before back. That election shows in primary_conninfo, to whoever may read it.
+-- A promoted server takes no change of people before the row of its epoch, whoever has promoted it. It may lack rows that others have; with versions
+-- of its own it would pass for having them, and bring voters of before back. A registry without a master, or of another cluster, is open.
 
 create function pgkeeper.cluster_state_forward() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
-declare
-  elected boolean := false;
 begin
   if new.epoch < old.epoch or new.version < old.version then
     raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
         new.epoch, new.version, old.epoch, old.version
       using errcode = 'object_not_in_prerequisite_state';
   end if;
-  if current_setting('application_name') not like 'pgk %'
-     and ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer then
-    -- In force, or in the files alone: the reload after the request may never come. Who may not read both is refused.
-    elected := not (has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute')
-                    and exists (select from pg_settings s where s.name = 'primary_conninfo'));
-    if not elected then
-      elected := exists (select from (select s.name, s.setting from pg_settings s union all select f.name, f.setting from pg_file_settings f) c
-                         where c.name = 'primary_conninfo' and substring(c.setting from 'pgkeeper:(\d+)')::numeric > old.epoch);
-    end if;
-  end if;
-  if elected then
-    raise exception 'this server has just been promoted, and is not the master yet'
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
       using errcode = 'object_not_in_prerequisite_state',
-            detail = 'The registry can be changed when its worker has written the new epoch.',
-            hint = 'Try again in a moment. If it stays so, start the worker of this server. If this server is to leave its cluster for good: '
-                   'ALTER SYSTEM RESET primary_conninfo; SELECT pg_reload_conf();';
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If it stays so, see pgkeeper status for who is master. On a server that has left its cluster for good, '
+                   'in this session: SET pg_keeper.edit_promoted = on.';
   end if;
   if new.version = old.version and new is distinct from old then
     new.version := pgkeeper.next_version(old.version);

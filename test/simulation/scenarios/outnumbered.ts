@@ -1,12 +1,12 @@
 /**
- * A node is elected by a row that only witnesses have, and people change the registry on it before the row of its epoch: its own row gets the
- * version of that one, or a higher one, and has the voters of before (I14, I23).
+ * A node lacks rows that witnesses have, and must not come to lead with the voters of before (I14, I23): not where people change the registry on it
+ * until its own row has their version, nor where those witnesses are out of hand by the row of its epoch.
  */
 import type { Voter } from '../../../src/core/types.js';
 import { awaitsItsRow } from '../promotion-model.js';
-import { changeNodes, onWrite, removeNode, removeNodes, writesOn } from './circumstances.js';
+import { changeNodes, onWrite, removeNode, removeNodes, waitsToPromote, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
-import type { Scenario, Without } from './scenario.js';
+import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
 const names = 'ANY 1 (n1, n2)';
@@ -18,6 +18,21 @@ function withOneWitness(stage: Stage): readonly Voter[] {
   stage.host('n1').hint();
   stage.run(20_000);
   return spare;
+}
+
+/** `next` is taken out, and later takes the place of `former`; those that `lag` get none of these rows. */
+function replaceWitness(stage: Stage, former: string, next: string, lag: readonly string[]): void {
+  const spare = stage.row('n1').nodes.filter(({ name }) => name === next);
+  const votes = (name: string) => stage.row('n1').voters.some((voter) => voter.name === name);
+  removeNode(stage, next);
+  stage.run(20_000);
+  stage.cut('n1', lag);
+  changeNodes(stage, (nodes) => [...nodes, ...spare]);
+  stage.until(`${next} votes`, () => votes(next));
+  stage.run(1000);
+  removeNode(stage, former);
+  stage.until(`${former} votes no more`, () => !votes(former));
+  stage.run(1000);
 }
 
 /** set_priority on n2. */
@@ -92,15 +107,7 @@ export const outnumbered: readonly Scenario[] = [
     why: 'at the next election its own row passes for the newest, and the witness of before makes a majority',
     setting: { nodes: 2, witnesses: 2, names },
     play(stage) {
-      const spare = withOneWitness(stage);
-      const votes = (name: string) => stage.row('n1').voters.some((voter) => voter.name === name);
-      stage.cut('n1', 'n2');
-      changeNodes(stage, (nodes) => [...nodes, ...spare]);
-      stage.until('w2 votes', () => votes('w2'));
-      stage.run(1000);
-      removeNode(stage, 'w1');
-      stage.until('w1 votes no more', () => !votes('w1'));
-      stage.run(1000);
+      replaceWitness(stage, 'w1', 'w2', ['n2']);
       stage.powerOff('n1');
       stage.at('n2', 'promoting', () =>
         stage.cluster.world.after(2, () => killWorkerAndGuard(stage.host('n2'))),
@@ -114,5 +121,52 @@ export const outnumbered: readonly Scenario[] = [
       bothSidesGoOn(stage, ['w2']);
     },
     without: takesChanges,
+  },
+  {
+    name: 'I23 the same, but people have promoted it in psql, beside a master that lives',
+    why: 'no ballot tells of that promotion',
+    setting: { nodes: 2, witnesses: 2, names },
+    play(stage) {
+      const { server } = stage.host('n2');
+      replaceWitness(stage, 'w1', 'w2', ['n2']);
+      killWorkerAndGuard(stage.host('n2'));
+      stage.cut(['n2', 'w1'], ['n1', 'w2']);
+      server.recovery.requestPromotion();
+      stage.until('n2 is writable', () => server.writable);
+      for (const priority of [50, 60, 70, 80]) setPriority(stage, priority);
+      stage.host('n2').startWorker();
+      writesOn(stage, ['n1', 'n2'], 90_000, undefined, 500);
+    },
+    without: takesChanges,
+  },
+  {
+    name: 'I14 the witness whose row a node is elected by is lost during the promotion, and a late vote keeps the lease',
+    why: 'the row of its epoch goes by the row that it was judged by, whoever is held by then',
+    setting: { nodes: 3, witnesses: 3, names, neverMaster: ['n3'] },
+    play(stage) {
+      const n2 = stage.server('n2');
+      replaceWitness(stage, 'w2', 'w3', ['n2', 'w1']);
+      stage.powerOff('n1');
+      // The vote of n3, which has those rows, comes when the election is decided.
+      const goOn = waitsToPromote(n2.recovery);
+      stage.at('n2', 'election-first', () => stage.cut('n2', 'n3'));
+      stage.untilDecision('n2', 'promoting');
+      stage.heal('n2', 'n3');
+      stage.run(300);
+      stage.endSessionOn('w3', 'n2');
+      stage.run(10);
+      goOn();
+      stage.untilDecision('n2', 'promoted');
+      stage.run(300);
+      stage.cut(['n2', 'w1', 'w2'], ['n1', 'n3', 'w3']);
+      stage.run(5000);
+      stage.boot('n1');
+      writesOn(stage, ['n1', 'n2'], 90_000, undefined, 500);
+    },
+    without: {
+      rule: 'the row of an epoch goes by none older than its election did',
+      replacements: one('core/election/freeze.js', 'e.judgedBy = registry;', ''),
+      shows: /^S[123]: /,
+    },
   },
 ];

@@ -11,7 +11,6 @@ import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
 import { edits } from './edits.js';
 import { emptied } from './emptied.js';
-import { forgottenRows } from './forgotten-rows.js';
 import { formerNamesakes } from './former-namesakes.js';
 import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
@@ -157,7 +156,6 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'unseen-starts': unseenStarts,
   'late-proofs': lateProofs,
   outnumbered,
-  forgottenRows,
 };
 
 export function playNamed(text: string): Scenario {
