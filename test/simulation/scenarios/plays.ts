@@ -11,6 +11,7 @@ import { comingBack } from './coming-back.js';
 import { deposed } from './deposed.js';
 import { edits } from './edits.js';
 import { emptied } from './emptied.js';
+import { forgotten } from './forgotten.js';
 import { formerNamesakes } from './former-namesakes.js';
 import { formerWitness } from './former-witness.js';
 import { freeze } from './freeze.js';
@@ -156,6 +157,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'unseen-starts': unseenStarts,
   'late-proofs': lateProofs,
   outnumbered,
+  forgotten,
 };
 
 export function playNamed(text: string): Scenario {

@@ -1,0 +1,95 @@
+/** Voters of before that tell nothing any more, or whose row is passed by, and a node that still goes by them (I14, I23). */
+import { changeNodes, onWrite, removeNode, removeNodes, writesOn } from './circumstances.js';
+import { killWorkerAndGuard } from './guards.js';
+import type { Scenario } from './scenario.js';
+import type { Stage } from './stage.js';
+
+const votes = (stage: Stage, master: string, name: string) =>
+  stage.row(master).voters.some((voter) => voter.name === name);
+
+/** Its people keep it as a server of its own, without pgkeeper. */
+function leavesForGood(stage: Stage, name: string): void {
+  const host = stage.host(name);
+  const { server } = host;
+  stage.say(`${name} is promoted, and its registry dropped`);
+  killWorkerAndGuard(host);
+  server.recovery.requestPromotion();
+  stage.until(`${name} is writable`, () => server.writable);
+  server.alterSystem({ primaryConninfo: '' });
+  server.reload();
+  Object.defineProperty(server, 'row', { configurable: true, get: () => null });
+}
+
+export const forgotten: readonly Scenario[] = [
+  {
+    name: 'I14 the master of before comes back when all its voters were replaced, and none of them has a row',
+    why: 'with all votes and nothing newer it would keep its epoch',
+    setting: { nodes: 4, witnesses: 2, names: 'ANY 1 (n1, n2, n3, n4)' },
+    play(stage) {
+      const spare = stage.row('n1').nodes.filter(({ name }) => ['n3', 'n4', 'w2'].includes(name));
+      removeNodes(stage, 'n3', 'n4', 'w2');
+      stage.host('n1').hint();
+      stage.run(20_000);
+      // Its last row, which nobody gets, is a degraded one: there is no promise to be seen.
+      onWrite(
+        stage,
+        'n1',
+        ({ syncNeeded }) => syncNeeded === 0,
+        () => stage.isolate('n1'),
+      );
+      stage.cut('n1', 'n2');
+      stage.until('n1 degrades', () => stage.row('n1').syncNeeded === 0);
+      stage.run(100);
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      changeNodes(stage, (nodes) => [...nodes, ...spare], 'n2');
+      stage.until('they vote', () => spare.every(({ name }) => votes(stage, 'n2', name)));
+      stage.run(20_000);
+      stage.powerOff('n2');
+      stage.untilMaster('n3');
+      stage.boot('n2');
+      stage.run(60_000);
+      for (const name of ['n1', 'w1', 'n2']) {
+        removeNode(stage, name, 'n3');
+        stage.until(`${name} votes no more`, () => !votes(stage, 'n3', name));
+        stage.run(20_000);
+      }
+      stage.server('w1').kept.clear();
+      leavesForGood(stage, 'n2');
+      stage.writeThrough('n3');
+      stage.heal('n1');
+      stage.run(15_000);
+      stage.bootServerFirst('n1');
+      writesOn(stage, ['n1', 'n3'], 90_000, undefined, 500);
+    },
+  },
+  {
+    name: 'I23 a witness is replaced, a node that lacks those rows is started without standby.signal, and people change the registry there',
+    why: 'it is on the timeline of its row, and takes their changes',
+    setting: { nodes: 2, witnesses: 2, names: 'ANY 1 (n1, n2)' },
+    play(stage) {
+      const host = stage.host('n2');
+      const { server } = host;
+      const spare = stage.row('n1').nodes.filter(({ name }) => name === 'w2');
+      removeNode(stage, 'w2');
+      stage.run(20_000);
+      stage.cut('n1', 'n2');
+      killWorkerAndGuard(host);
+      server.stop(() => undefined);
+      stage.until('n2 is down', () => server.life === 'down');
+      changeNodes(stage, (nodes) => [...nodes, ...spare]);
+      stage.until('w2 votes', () => votes(stage, 'n1', 'w2'));
+      stage.run(1000);
+      removeNode(stage, 'w1');
+      stage.until('w1 votes no more', () => !votes(stage, 'n1', 'w1'));
+      stage.run(20_000);
+      const row = server.branch.rows.findLast(({ lsn }) => lsn <= server.end)?.row ?? stage.row('n2');
+      server.branch = stage.cluster.newBranch(server.branch.tli, server.branch, server.end, 'n2');
+      for (let i = 1; i <= 3; i++) server.writeRow({ ...row, version: row.version + i });
+      server.recovery.hasOwnWal = true;
+      server.start();
+      host.startWorker();
+      writesOn(stage, ['n1', 'n2'], 90_000, undefined, 500);
+    },
+  },
+];
