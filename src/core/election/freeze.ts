@@ -266,6 +266,8 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     !isRowless(ours) &&
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
+    // Who has no row any more tells nothing of later epochs.
+    held.every((voter) => remembers(k, voter)) &&
     isPromiseSeen(k) &&
     !registry.syncMembers.some((name) => mayHaveMissedBranch(k, name)) &&
     // What is held back has to be let go by the way that ends with the names.

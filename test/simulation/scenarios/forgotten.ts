@@ -1,7 +1,7 @@
 /** Voters of before that tell nothing any more, or whose row is passed by, and a node that still goes by them (I14, I23). */
 import { changeNodes, onWrite, removeNode, removeNodes, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
-import type { Scenario } from './scenario.js';
+import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
 const votes = (stage: Stage, master: string, name: string) =>
@@ -61,6 +61,16 @@ export const forgotten: readonly Scenario[] = [
       stage.run(15_000);
       stage.bootServerFirst('n1');
       writesOn(stage, ['n1', 'n3'], 90_000, undefined, 500);
+      // The judge of the end knows one writable server only.
+      const n2 = stage.server('n2');
+      n2.crash('kill -9');
+      Reflect.deleteProperty(n2, 'row');
+      n2.standbySignal = true;
+    },
+    without: {
+      rule: 'an epoch is kept only where every voter has a row',
+      replacements: one('core/election/freeze.js', 'held.every((voter) => remembers(k, voter))', 'true'),
+      shows: /^S[123]: /,
     },
   },
   {
