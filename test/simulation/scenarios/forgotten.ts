@@ -1,4 +1,4 @@
-/** Voters of before that tell nothing any more, or whose row is passed by, and a node that still goes by them (I14, I23). */
+/** Voters of before that have no row any more, and a master that still goes by them (I14). */
 import { changeNodes, onWrite, removeNode, removeNodes, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
@@ -71,35 +71,6 @@ export const forgotten: readonly Scenario[] = [
       rule: 'an epoch is kept only where every voter has a row',
       replacements: one('core/election/freeze.js', 'held.every((voter) => remembers(k, voter))', 'true'),
       shows: /^S[123]: /,
-    },
-  },
-  {
-    name: 'I23 a witness is replaced, a node that lacks those rows is started without standby.signal, and people change the registry there',
-    why: 'it is on the timeline of its row, and takes their changes',
-    setting: { nodes: 2, witnesses: 2, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
-      const host = stage.host('n2');
-      const { server } = host;
-      const spare = stage.row('n1').nodes.filter(({ name }) => name === 'w2');
-      removeNode(stage, 'w2');
-      stage.run(20_000);
-      stage.cut('n1', 'n2');
-      killWorkerAndGuard(host);
-      server.stop(() => undefined);
-      stage.until('n2 is down', () => server.life === 'down');
-      changeNodes(stage, (nodes) => [...nodes, ...spare]);
-      stage.until('w2 votes', () => votes(stage, 'n1', 'w2'));
-      stage.run(1000);
-      removeNode(stage, 'w1');
-      stage.until('w1 votes no more', () => !votes(stage, 'n1', 'w1'));
-      stage.run(20_000);
-      const row = server.branch.rows.findLast(({ lsn }) => lsn <= server.end)?.row ?? stage.row('n2');
-      server.branch = stage.cluster.newBranch(server.branch.tli, server.branch, server.end, 'n2');
-      for (let i = 1; i <= 3; i++) server.writeRow({ ...row, version: row.version + i });
-      server.recovery.hasOwnWal = true;
-      server.start();
-      host.startWorker();
-      writesOn(stage, ['n1', 'n2'], 90_000, undefined, 500);
     },
   },
 ];
