@@ -49,6 +49,7 @@ import { outnumbered } from './outnumbered.js';
 import { ownWal } from './own-wal.js';
 import { ownWord } from './own-word.js';
 import { passedOver } from './passed-over.js';
+import { pausedHalfOn } from './paused-half-on.js';
 import { pauses } from './pauses.js';
 import { remembered } from './remembered.js';
 import { removed } from './removed.js';
@@ -158,6 +159,7 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   'late-proofs': lateProofs,
   outnumbered,
   forgotten,
+  'paused-half-on': pausedHalfOn,
 };
 
 export function playNamed(text: string): Scenario {

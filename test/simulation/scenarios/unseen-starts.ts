@@ -6,7 +6,7 @@ import { barmanStreams } from './settings.js';
 import type { Stage } from './stage.js';
 
 /** By a word that is true, and is taken back before n1 is started again. */
-function isReplaced(stage: Stage, afterMs = 8000): void {
+export function isReplaced(stage: Stage, afterMs = 8000): void {
   stage.run(afterMs);
   stage.server('n2').overruled = stage.row('n2').version;
   stage.untilMaster('n2', 30_000);
@@ -15,7 +15,7 @@ function isReplaced(stage: Stage, afterMs = 8000): void {
 }
 
 /** Clients have taken every connection, or a password was changed. They write only long after the start. */
-function startsAndRefusesWorker(stage: Stage): void {
+export function startsAndRefusesWorker(stage: Stage): void {
   const n1 = stage.server('n1');
   const accept = n1.accept.bind(n1);
   n1.accept = (connection, kind, database, answer) =>
