@@ -24,7 +24,14 @@ import { isServed } from '../sync/established.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../types.js';
 import { heldVoters, isForced, neededVotes } from '../votes/lease.js';
-import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../votes/witness.js';
+import {
+  ballotWitnesses,
+  isPromiseSeen,
+  remembers,
+  rowInForce,
+  tellsOfEpochs,
+  witnessAhead,
+} from '../votes/witness.js';
 import { standsAside } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {
@@ -266,8 +273,7 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     !isRowless(ours) &&
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
-    // Who has no row any more tells nothing of later epochs.
-    held.every((voter) => remembers(k, voter)) &&
+    held.every((voter) => tellsOfEpochs(k, voter)) &&
     isPromiseSeen(k) &&
     !registry.syncMembers.some((name) => mayHaveMissedBranch(k, name)) &&
     // What is held back has to be let go by the way that ends with the names.

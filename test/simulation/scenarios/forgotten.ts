@@ -69,7 +69,7 @@ export const forgotten: readonly Scenario[] = [
     },
     without: {
       rule: 'an epoch is kept only where every voter has a row',
-      replacements: one('core/election/freeze.js', 'held.every((voter) => remembers(k, voter))', 'true'),
+      replacements: one('core/election/freeze.js', 'held.every((voter) => tellsOfEpochs(k, voter))', 'true'),
       shows: /^S[123]: /,
     },
   },
