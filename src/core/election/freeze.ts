@@ -24,14 +24,7 @@ import { isServed } from '../sync/established.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
 import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../types.js';
 import { heldVoters, isForced, neededVotes } from '../votes/lease.js';
-import {
-  ballotWitnesses,
-  isPromiseSeen,
-  remembers,
-  rowInForce,
-  tellsOfEpochs,
-  witnessAhead,
-} from '../votes/witness.js';
+import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../votes/witness.js';
 import { standsAside } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {
@@ -46,7 +39,7 @@ import {
 } from './election-round.js';
 import { freezeOne } from './freeze-node.js';
 import { won } from './new-master.js';
-import { hidesNewerRow, leadsNowhere } from './overtaken.js';
+import { hidesNewerRow, leadsNowhere, tellsOfEpochs } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';

@@ -1,11 +1,12 @@
-/** Promotions that never got their row, as the master of before meets them. */
-import { linkOf, ownLink, seenSince, votersOf } from '../links.js';
+/** Promotions that no row tells of, as the master of before meets them: they never got one, or its voters have lost theirs. */
+import { linkOf, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
 import { hasOwnWal } from '../own-wal.js';
 import { hasNewerQuorums, isLostPromotion, isRowless, isSettled } from '../ranking.js';
 import type { Keeper } from '../state.js';
-import { compareRegistry, type Observation, type Registry } from '../types.js';
+import { compareRegistry, type Observation, type Registry, type Voter } from '../types.js';
 import { heldVoters, neededVotes } from '../votes/lease.js';
-import { rowInForce } from '../votes/witness.js';
+import { remembers, rowInForce } from '../votes/witness.js';
+import { isPointedAt } from '../watch/following.js';
 
 /**
  * Has that node followed such a promotion, and is this one the master of the row in force, with its data? With sync wished nothing was
@@ -75,4 +76,11 @@ export function needsMoreVotes(k: Keeper): boolean {
   const links = votersOf(k).map(({ name }) => linkOf(k, name));
   const isAhead = links.some((link) => link?.vote && link.obs && isUnfinishedAhead(k, link.obs));
   return isAhead && links.some((link) => link?.session === 'open' && link.vote === null);
+}
+
+/** Who has no row any more tells nothing of later epochs. A standby that is still pointed here does, while its row is locked: no election has counted it. */
+export function tellsOfEpochs(k: Keeper, voter: Voter): boolean {
+  const obs = linkOf(k, voter.name)?.obs;
+  const self = voterNamed(k, k.settings.name);
+  return remembers(k, voter) || (obs?.inRecovery === true && self !== undefined && isPointedAt(obs, self));
 }

@@ -8,7 +8,6 @@ import { linkOf, observe, voterNamed, votersOf } from '../links.js';
 import type { Keeper, Link } from '../state.js';
 import { isIdle, send, type Turn } from '../turn.js';
 import { compareRegistry, type Registry, type Voter } from '../types.js';
-import { isPointedAt } from '../watch/following.js';
 import { isNewlyHeld, isVoteGood } from './lease.js';
 
 /** Witnesses whose vote is held, also those that only ask to become voters. */
@@ -32,13 +31,6 @@ export function keepsRow(k: Keeper, voter: Voter, row: Registry): boolean {
  */
 export function remembers(k: Keeper, { name }: Voter): boolean {
   return (linkOf(k, name)?.obs?.registry ?? null) !== null;
-}
-
-/** Who has no row any more tells nothing of later epochs. A standby that is still pointed here does, while its row is locked: no election has counted it. */
-export function tellsOfEpochs(k: Keeper, voter: Voter): boolean {
-  const obs = linkOf(k, voter.name)?.obs;
-  const self = voterNamed(k, k.settings.name);
-  return remembers(k, voter) || (obs?.inRecovery === true && self !== undefined && isPointedAt(obs, self));
 }
 
 /** Witnesses in force that keep this row. */
