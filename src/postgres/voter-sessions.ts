@@ -54,7 +54,7 @@ export function lockTimeoutMs(leaseTtlMs: number): number {
 /**
  * What every session sets: no surprise may end it before its lease does, nothing may hang in it (protocol 1.2). Where a
  * voter's clock is set back idle_session_timeout does not come (PostgreSQL waits by the wall clock): then few keepalives
- * end the session of a holder that is gone.
+ * end the session of a holder that is gone. None are sent while an answer is unacknowledged: there tcp_user_timeout does, after the same time.
  */
 function sessionSettingsSql(leaseTtlMs: number): string {
   const keepaliveSeconds = Math.ceil((2 * leaseTtlMs) / 1000) + 1;
@@ -64,7 +64,7 @@ set idle_session_timeout = 0;
 set tcp_keepalives_idle = ${keepaliveSeconds};
 set tcp_keepalives_interval = ${keepaliveSeconds};
 set tcp_keepalives_count = 2;
-set tcp_user_timeout = 0;
+set tcp_user_timeout = ${3 * keepaliveSeconds * 1000};
 set client_connection_check_interval = 0;
 set synchronous_commit = local;
 set default_transaction_read_only = off;

@@ -60,5 +60,16 @@ faultSuite(
         return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
       },
     );
+
+    step('the same while an answer of that standby is on its way', { whyNot }, async (scene) => {
+      const standby = scene.standby(0);
+      scene.strike();
+      // TCP sends no keepalives while it sends something again.
+      scene.hosts.cutOneWay(standby.name, scene.master.name);
+      await scene.lasting(800);
+      scene.hosts.isolate(scene.master.name);
+      setClock(standby, -3 * hour);
+      return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
+    });
   },
 );
