@@ -76,7 +76,7 @@ export const comingBack: readonly Scenario[] = [
       rule: 'a claim keeps its epoch only with all votes and nothing newer in sight',
       replacements: one(
         'core/election/freeze.js',
-        'e.epoch === known + 1 &&\n            held.length === votersOf(k).length &&\n            isPromiseSeen(k) &&',
+        'e.epoch === known + 1 &&\n            held.length === votersOf(k).length &&\n            held.every((voter) => tellsOfEpochs(k, voter)) &&\n            isPromiseSeen(k) &&',
         'true &&',
       ),
       shows: /^S[123]: |becomes master|above the one of n2|n1 is master/,
