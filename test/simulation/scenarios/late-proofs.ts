@@ -1,6 +1,6 @@
 /** Sync off: the guard ends a paused master whose hold is in force, because its worker is late to go by that (I25, I29). */
 import { mustServe } from './circumstances.js';
-import { paused, pausedAndAlone } from './pausing.js';
+import { paused, pausedAndAlone, servesAfterCut } from './pausing.js';
 import { one, type Scenario } from './scenario.js';
 
 export const lateProofs: readonly Scenario[] = [
@@ -39,9 +39,7 @@ export const lateProofs: readonly Scenario[] = [
       stage.run(1000);
       stage.host('n1').startWorker();
       stage.run(60_000);
-      stage.expectNotDecided('server-retired', 'n1');
-      stage.heal('n1');
-      mustServe(stage, 60_000);
+      servesAfterCut(stage);
     },
     without: {
       rule: 'a claim in a pause loses its end as soon as its hold is proven',
@@ -61,9 +59,7 @@ export const lateProofs: readonly Scenario[] = [
         stage.host('n1').startWorker();
         stage.run(60_000);
       }
-      stage.expectNotDecided('server-retired', 'n1');
-      stage.heal('n1');
-      mustServe(stage, 60_000);
+      servesAfterCut(stage);
     },
     without: {
       rule: 'a hold that is found is written again',

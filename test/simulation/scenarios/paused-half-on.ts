@@ -1,9 +1,8 @@
 /** A pause, and a master whose row says more than a majority knows, or than its standbys can show (I29, I25). */
-import { writesOn } from './circumstances.js';
 import { paused } from './pausing.js';
 import type { Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
-import { isReplaced, startsAndRefusesWorker } from './unseen-starts.js';
+import { isReplaced, isReplacedUnseen, startsAndRefusesWorker } from './unseen-starts.js';
 
 /** The row that switches sync on gets to n3 alone. */
 function isCutAsSyncBegins(stage: Stage): void {
@@ -43,15 +42,7 @@ export const pausedHalfOn: readonly Scenario[] = [
     setting,
     play(stage) {
       isCutAsSyncBegins(stage);
-      stage.host('n1').stallWorker();
-      stage.run(5000);
-      stage.server('n1').stop(() => undefined);
-      isReplaced(stage);
-      stage.server('n1').start();
-      stage.run(5000);
-      stage.host('n1').resumeWorker();
-      stage.run(60_000);
-      writesOn(stage, ['n2', 'n1'], 5000);
+      isReplacedUnseen(stage);
     },
   },
   {

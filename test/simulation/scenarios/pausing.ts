@@ -1,5 +1,6 @@
 /** Steps of the plays in which a cluster is paused. */
 import { withPause } from '../planned-work-model.js';
+import { mustServe } from './circumstances.js';
 import { one, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -22,6 +23,13 @@ export function pausedAndAlone(stage: Stage, ...withIt: readonly string[]): void
   for (const name of ['n1', ...withIt]) stage.isolate(name);
   for (const name of withIt) stage.heal('n1', [name]);
   stage.run(40_000);
+}
+
+/** n1 was not fenced, and takes writes once it is reached again. */
+export function servesAfterCut(stage: Stage): void {
+  stage.expectNotDecided('server-retired', 'n1');
+  stage.heal('n1');
+  mustServe(stage, 60_000);
 }
 
 export const anySession: Without = {

@@ -1,6 +1,6 @@
 /** Sync off: a paused master is started anew beside its successor, and its worker does not take that for a start (I29). */
-import { mustServe, writesOn } from './circumstances.js';
-import { anySession, pausedAndAlone, withoutEnd } from './pausing.js';
+import { writesOn } from './circumstances.js';
+import { anySession, pausedAndAlone, servesAfterCut, withoutEnd } from './pausing.js';
 import type { Scenario } from './scenario.js';
 import { barmanStreams } from './settings.js';
 import type { Stage } from './stage.js';
@@ -24,6 +24,19 @@ export function startsAndRefusesWorker(stage: Stage): void {
   stage.run(60_000);
   writesOn(stage, ['n2', 'n1'], 5000);
   n1.accept = accept;
+}
+
+/** Stopped, replaced and started again while its worker stands still. */
+export function isReplacedUnseen(stage: Stage): void {
+  stage.host('n1').stallWorker();
+  stage.run(5000);
+  stage.server('n1').stop(() => undefined);
+  isReplaced(stage);
+  stage.server('n1').start();
+  stage.run(5000);
+  stage.host('n1').resumeWorker();
+  stage.run(60_000);
+  writesOn(stage, ['n2', 'n1'], 5000);
 }
 
 /** It was marked, and comes up read-only: its people take the signal away, and start it once more. */
@@ -72,15 +85,7 @@ export const unseenStarts: readonly Scenario[] = [
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       pausedAndAlone(stage);
-      stage.host('n1').stallWorker();
-      stage.run(5000);
-      stage.server('n1').stop(() => undefined);
-      isReplaced(stage);
-      stage.server('n1').start();
-      stage.run(5000);
-      stage.host('n1').resumeWorker();
-      stage.run(60_000);
-      writesOn(stage, ['n2', 'n1'], 5000);
+      isReplacedUnseen(stage);
     },
     without: anySession,
   },
@@ -127,9 +132,7 @@ export const unseenStarts: readonly Scenario[] = [
         n1.stop(() => n1.start());
         stage.run(60_000);
       }
-      stage.expectNotDecided('server-retired', 'n1');
-      stage.heal('n1');
-      mustServe(stage, 60_000);
+      servesAfterCut(stage);
     },
   },
   {
@@ -142,9 +145,7 @@ export const unseenStarts: readonly Scenario[] = [
         stage.endSessionOn('n1', 'n1');
         stage.run(60_000);
       }
-      stage.expectNotDecided('server-retired', 'n1');
-      stage.heal('n1');
-      mustServe(stage, 60_000);
+      servesAfterCut(stage);
     },
   },
 ];
