@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { packageFolder } from './extension-files.js';
 
 /** The commit that each release is. */
-const releases: Readonly<Record<string, string>> = { '0.1.0': '7eb9db6' };
+const releases: Readonly<Record<string, string>> = { '0.1.0': '7eb9db6', '0.2.0': '052a132' };
 
 export class ReleasedProgram {
   readonly #folder: string;
