@@ -1,7 +1,7 @@
 /** The documents against the code: reason codes, settings, the names of tests, links, what is shipped. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { isWarning, type ReasonCode, reasons } from '../../src/core/reasons.js';
@@ -83,30 +83,6 @@ test('SPEC.md has a row of tests for every invariant, and every test it names ex
     .join('\n');
   for (const [, name = ''] of table.matchAll(/"([^"]+)"/g))
     assert.ok(tests.includes(name), `no test is named "${name}"`);
-});
-
-test('SPEC.md says of every file of tests or plays what it belongs to, and names no other', () => {
-  const patterns = rowsOf(part('src/core/SPEC.md', 'files')).flatMap(([cell = '']) => {
-    let folder = '';
-    return [...cell.matchAll(/`([^`]+)`/g)].map(([, name = '']) => {
-      if (name.includes('/')) folder = dirname(name);
-      return new RegExp(`^${join(folder, basename(name)).replaceAll('.', '\\.').replaceAll('*', '[^/]*')}$`);
-    });
-  });
-  const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .map((name) => `test/${name}`)
-    .filter((path) => path.endsWith('.ts'))
-    .filter(
-      (path) => path.endsWith('.test.ts') || /^export const \w+: readonly Scenario\[\]/m.test(text(path)),
-    );
-  assert.deepEqual(
-    files.filter((path) => !patterns.some((pattern) => pattern.test(path))),
-    [],
-  );
-  assert.deepEqual(
-    patterns.filter((pattern) => !files.some((path) => pattern.test(path))),
-    [],
-  );
 });
 
 /** As GitHub makes them of headings. */

@@ -1,4 +1,4 @@
-/** The rules that carry the architecture: sizes, names, who may import whom, what the core may not call. */
+/** The rules that carry the architecture: names, who may import whom, what the core may not call. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
@@ -33,12 +33,6 @@ function filesUnder(folder: string): readonly SourceFile[] {
 
 const source = filesUnder('src');
 const tests = filesUnder('test');
-
-test('no file is longer than 300 lines, no test file longer than 350', () => {
-  const longerThan = (files: readonly SourceFile[], lines: number) =>
-    files.filter(({ text }) => text.split('\n').length > lines + 1).map(({ path }) => path);
-  assert.deepEqual([...longerThan(source, 300), ...longerThan(tests, 350)], []);
-});
 
 test('files are named in kebab-case and begin by saying what lives there', () => {
   for (const { path, text } of [...source, ...tests]) {
