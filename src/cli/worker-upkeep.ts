@@ -4,6 +4,7 @@
  */
 import type pg from 'pg';
 import { messageOf } from '../core/error-text.js';
+import type { Note } from '../core/reasons.js';
 import type { SlotAction } from '../core/slots/slot-plan.js';
 import type { Logger } from '../logging.js';
 import { KeptSession } from '../postgres/kept-session.js';
@@ -27,6 +28,8 @@ const deadlineMs = 3000;
 export interface WorkerUpkeepOptions {
   readonly settings: () => Settings;
   readonly logger: Logger;
+  /** For the log and the events table. */
+  readonly note: (note: Note) => void;
   /** Was every other node seen to have the replication slot of this one? */
   readonly slotIsEverywhere: () => boolean;
   /** The server answered; `reloaded`: it has read its files again since the last time. */

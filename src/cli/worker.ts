@@ -84,6 +84,7 @@ class Daemon {
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
       logger: this.#logger,
+      note: (note) => this.#worker.note(note),
       slotIsEverywhere: () => this.#worker.slotIsEverywhere(slotNameOf(this.#settings.nodeName)),
       // Settings count from the server's reload on, as everywhere in PostgreSQL; a worker started first reads them late.
       onAnswer: (reloaded) => {

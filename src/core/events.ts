@@ -1,5 +1,6 @@
 /** Everything that can happen to a keeper. Every event comes with the worker's monotonic time (see step.ts). */
 import type { Lsn } from './lsn.js';
+import type { Note } from './reasons.js';
 import type { LinkFailure, Observation, Registry } from './types.js';
 
 /** What a command on a voter's session came back with. */
@@ -46,6 +47,18 @@ export type KeeperEvent =
   | { readonly kind: 'wake' }
   /** A notification or a signal says: read again now. */
   | { readonly kind: 'hint' }
+  /** An adapter has something for the log and the events table. No decision depends on it. */
+  | ({ readonly kind: 'note' } & Note)
+  /**
+   * A test write to `path` on the local server's disk has been waiting for `forMs`. Repeated for as long as the write waits.
+   * `deviceIdle`: the kernel's counters show that the device completed no write in that time; false where it has no counters.
+   */
+  | {
+      readonly kind: 'disk-stalled';
+      readonly path: string;
+      readonly forMs: number;
+      readonly deviceIdle: boolean;
+    }
   | { readonly kind: 'session-opened'; readonly voter: string; readonly attempt: number }
   | {
       readonly kind: 'session-lost';

@@ -14,6 +14,8 @@ export const reasons = {
   'server-found-fenced':
     'the own server is down and marked as fenced: its guard or an earlier worker has ended it, or it has ended since',
   'server-frozen': 'the own server answered no new connection for {silentMs} ms; ending it',
+  'disk-stalled': 'the disk of {path} has accepted no write for {forMs} ms; {action}',
+  'disk-full': 'the disk of {path} is full ({free} free)',
   'server-retired':
     'the own server takes no session any more and can only come back as a standby; votes given back',
   'server-retire-failed': 'could not prove the own server dead: {detail}; trying again',
@@ -74,6 +76,9 @@ export const reasons = {
     'only this server had what is from {from} to {to} ({commits} commits); its WAL is kept in {folder}',
   'wal-thrown-away':
     'only this server had what is from {from} to {to} ({commits} commits); its WAL is not kept: {why}',
+  'wal-archived': 'archived {count} WAL segments that were still pending on this former master: {segments}',
+  'archive-gap':
+    'the WAL archive may lack {segments}: {why}; point-in-time recovery cannot cross a gap, so take a new base backup',
   'rejoin-failed': 'rejoin failed: {detail}; next try in {retryMs} ms',
   'sync-wish': 'synchronous_standby_names wished: {wish}',
   'sync-wish-unknown':
@@ -140,8 +145,11 @@ export interface ReasonRecord {
   readonly details: Readonly<Record<string, ReasonValue>>;
 }
 
+/** A reason code with the values for its sentence. */
+export type Note = Pick<ReasonRecord, 'code' | 'details'>;
+
 /** The operator's sentence, its placeholders filled. */
-export function sentence(record: Pick<ReasonRecord, 'code' | 'details'>): string {
+export function sentence(record: Note): string {
   return reasons[record.code].replace(/\{(\w+)\}/g, (_, key: string) => String(record.details[key] ?? '-'));
 }
 
@@ -191,6 +199,9 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'pause-overruled',
   'lease-lapsed-paused',
   'server-left-alone',
+  'archive-gap',
+  'disk-full',
+  'disk-stalled',
 ]);
 
 export function isWarning(code: ReasonCode): boolean {

@@ -71,6 +71,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     // A shorter T is not held against what was asked for at the old pace.
     if (k.role.kind === 'master') k.role.ownAliveAt = k.now;
   }
+  if (event.kind === 'note') note(k, turn, event.code, event.details);
   if (event.kind === 'hint') for (const link of k.links.values()) hintLink(k, link.voter);
   if (event.kind === 'hook-done' && event.hook === 'fencing') k.fencingRuns = false;
   if (event.kind === 'hook-done' && event.ran) {

@@ -4,6 +4,7 @@ import type { RejoinMode } from '../core/effects.js';
 import { maskedMessageOf } from '../core/error-text.js';
 import type { LostWal } from '../core/events.js';
 import type { Lsn } from '../core/lsn.js';
+import type { Note } from '../core/reasons.js';
 import type { Emit, OwnServer } from '../ports.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
@@ -167,6 +168,7 @@ export class LocalServer implements OwnServer {
       onLost: (found: LostWal) => {
         lost = found;
       },
+      onNote: (note: Note) => this.#emit({ kind: 'note', ...note }),
     };
     rejoinServer(this.#control, request).then(
       (detail) => this.#emit({ kind: 'server-rejoined', ok: true, detail, lost }),

@@ -5,6 +5,7 @@
 
 import { messageOf } from '../core/error-text.js';
 import type { LostWal } from '../core/events.js';
+import type { Note } from '../core/reasons.js';
 import { ballotOf, ballotText } from '../core/votes/ballot.js';
 import { nowhereConninfo } from '../core/watch/following.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
@@ -33,6 +34,8 @@ export interface RejoinRequest {
   /** Both have the last timeline, and only its number is the same. */
   readonly sameNumberTwice: boolean;
   readonly onLost: (lost: LostWal) => void;
+  /** For the log and the events table. */
+  readonly onNote?: (note: Note) => void;
 }
 
 /** Resolves with what was done, in words. */

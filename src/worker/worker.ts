@@ -7,6 +7,7 @@ import { guardOrder } from '../core/guard-deadline.js';
 import { voterNamed, votersOf } from '../core/links.js';
 import { newKeeper } from '../core/new-keeper.js';
 import { comesBackFenced, isMasterLeaving } from '../core/plan.js';
+import type { Note } from '../core/reasons.js';
 import type { Keeper } from '../core/state.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
@@ -89,6 +90,11 @@ export class Worker {
 
   hint(): void {
     this.#receive({ kind: 'hint' });
+  }
+
+  /** Logs the note, and writes it to the events table when a master takes writes. */
+  note(note: Note): void {
+    this.#receive({ kind: 'note', ...note });
   }
 
   changeSettings(settings: CoreSettings): void {
