@@ -1,6 +1,6 @@
 /**
- * The registry of the last release becomes the present one, by ALTER EXTENSION UPDATE and by migration: the same objects as made fresh, rows
- * and rights kept, nothing locked that a worker or a standby needs.
+ * The registry of each earlier release is upgraded by ALTER EXTENSION UPDATE and by migration. The result
+ * equals a fresh installation, keeps rows and rights, and locks nothing that a worker or a standby needs.
  */
 import assert from 'node:assert/strict';
 import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -12,6 +12,7 @@ import { findPostgres } from '../../src/testbed/find-postgres.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { grantsFor } from '../../src/testbed/grants.js';
 import { TestServer } from '../../src/testbed/server.js';
+import { witnessByHand } from '../support/by-hand.js';
 import { catalogOf, objectsIn } from '../support/catalog.js';
 import { installExtension, packageFolder } from '../support/extension-files.js';
 import { skipLoudly } from '../support/skip.js';
@@ -23,21 +24,35 @@ const host = '127.0.0.1';
 const role = 'keeper';
 let server: TestServer;
 
+const migrations = readdirSync(join(packageFolder, 'migrations')).sort();
+
 /** The rights that deploy/grants.sql of 0.1.0 gave on the registry. */
-const formerGrants = `grant usage on schema pgkeeper to ${role};
+const firstGrants = `grant usage on schema pgkeeper to ${role};
   grant select, insert, update, delete on pgkeeper.node_info, pgkeeper.events, pgkeeper.node_state to ${role};
   grant select, update on pgkeeper.cluster_state to ${role};
   grant select on pgkeeper.status to ${role};
   grant usage, select, update on all sequences in schema pgkeeper to ${role};
   grant execute on all functions in schema pgkeeper to ${role}`;
 
-const rows = `insert into pgkeeper.node_info (name, conninfo, is_master) values ('n1', 'host=a', true), ('gone', 'host=b', false), ('n2', 'host=c', false);
+/** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
+const releases = [
+  { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
+  {
+    version: '0.2.0',
+    count: 2,
+    grants: `${firstGrants};
+      grant select, insert, update, delete on pgkeeper.witness_info, pgkeeper.requests, pgkeeper.node_plan to ${role};
+      grant select, update on pgkeeper.cluster_plan to ${role};
+      grant select on pgkeeper.repl_status to ${role}`,
+    rows: `${witnessByHand('w')}; insert into pgkeeper.node_plan values ('n2', true, 7);
+      update pgkeeper.cluster_plan set pause = 'on';
+      insert into pgkeeper.requests (kind, target, epoch) values ('switchover', 'n2', 0)`,
+  },
+] as const;
+
+const commonRows = `insert into pgkeeper.node_info (name, conninfo, is_master) values ('n1', 'host=a', true), ('gone', 'host=b', false), ('n2', 'host=c', false);
   delete from pgkeeper.node_info where name = 'gone';
   insert into pgkeeper.events (epoch, node, code, sentence) values (0, 'n1', 'kept', 'an old event')`;
-
-const state = `select jsonb_build_object('nodes', (select jsonb_agg(n order by n.seqno) from pgkeeper.node_info n),
-  'events', (select jsonb_agg(e order by e.id) from pgkeeper.events e),
-  'state', (select to_jsonb(c) from pgkeeper.cluster_state c)) as state`;
 
 const connection = (database: string) => ({ host, port: server.port, user: 'postgres', database });
 const sql = <Row extends Record<string, unknown>>(database: string, text: string, user = 'postgres') =>
@@ -48,17 +63,25 @@ async function newDatabase(name: string): Promise<string> {
   return name;
 }
 
-/** The first migration alone, as the last release had it. */
-function formerMigrations(): string {
-  const former = join(folder, 'former-migrations');
-  mkdirSync(former, { recursive: true });
-  const name = '0001_pg_keeper-0.1.0.sql';
-  cpSync(join(packageFolder, 'migrations', name), join(former, name));
-  return former;
+/** Every row of the tables, by table. Without `tables`: of all tables that the registry has. */
+async function rowsIn(database: string, tables?: readonly string[]): Promise<Record<string, unknown>> {
+  const all = await sql<{ name: string }>(
+    database,
+    `select tablename as name from pg_tables where schemaname = 'pgkeeper'`,
+  );
+  const found: Record<string, unknown> = {};
+  for (const table of tables ?? all.map(({ name }) => name))
+    found[table] = await sql(database, `select to_jsonb(t) as row from pgkeeper.${table} t order by 1`);
+  return found;
 }
 
-async function migrateToFormer(database: string): Promise<void> {
-  const outcome = await migrateUp({ connection: connection(database), folder: formerMigrations() });
+/** Runs the first `count` migrations, as the release that ended with them did. */
+async function migrateTo(count: number, database: string): Promise<void> {
+  const former = join(folder, `migrations-${count}`);
+  mkdirSync(former, { recursive: true });
+  for (const name of migrations.slice(0, count))
+    cpSync(join(packageFolder, 'migrations', name), join(former, name));
+  const outcome = await migrateUp({ connection: connection(database), folder: former });
   assert.equal(outcome.kind, 'done', JSON.stringify(outcome));
 }
 
@@ -68,12 +91,18 @@ function needsExtension(context: TestContext): boolean {
   return false;
 }
 
-/** Half of the newest migration. */
-function newestMigration(): { readonly up: string; readonly down: string } {
-  const newest = readdirSync(join(packageFolder, 'migrations')).sort().at(-1) ?? '';
-  const text = readFileSync(join(packageFolder, 'migrations', newest), 'utf8');
-  const [up = '', down = ''] = text.split('-- Down Migration');
-  return { up, down };
+/** The statements of all migrations after the first `count`, in each direction. */
+function migrationsAfter(count: number): { readonly up: string; readonly down: string } {
+  const halves = migrations
+    .slice(count)
+    .map((name) => readFileSync(join(packageFolder, 'migrations', name), 'utf8').split('-- Down Migration'));
+  return {
+    up: halves.map(([up]) => up).join('\n'),
+    down: halves
+      .map(([, down]) => down)
+      .reverse()
+      .join('\n'),
+  };
 }
 
 before(async () => {
@@ -88,6 +117,8 @@ before(async () => {
   }
   const superuser = installation.major < 15 ? 'superuser' : '';
   await sql('postgres', `create role ${role} login ${superuser}; create role monitor login`);
+  if (extension.kind === 'ready') await sql(await newDatabase('fresh'), 'create extension pg_keeper cascade');
+  await migrateTo(migrations.length, await newDatabase('fresh_migration'));
 });
 
 after(async () => {
@@ -95,128 +126,136 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-describe('a registry of version 0.1.0', { concurrency: false }, () => {
-  test('is what the first migration makes', async (context) => {
-    if (!needsExtension(context)) return;
-    await newDatabase('former_extension');
-    await newDatabase('former_migration');
-    await sql('former_extension', `create extension pg_keeper version '0.1.0' cascade`);
-    await migrateToFormer('former_migration');
-    const former = await catalogOf(server, 'former_migration');
-    assert.deepEqual(former, await catalogOf(server, 'former_extension'));
-    assert.ok(!former.some(({ name }) => name === 'witness_info'), 'it is the old one');
-  });
+for (const release of releases)
+  describe(`a registry of version ${release.version}`, { concurrency: false }, () => {
+    const named = (name: string) => `${name}_${release.count}`;
+    const migrateToFormer = (database: string) => migrateTo(release.count, database);
+    const rows = `${commonRows}; ${release.rows}`;
 
-  test('upgraded by ALTER EXTENSION UPDATE it is what CREATE EXTENSION makes, with its rows', async (context) => {
-    if (!needsExtension(context)) return;
-    await newDatabase('fresh');
-    await sql('fresh', 'create extension pg_keeper cascade');
-    await sql('former_extension', rows);
-    const earlier = await sql('former_extension', state);
-    await sql('former_extension', 'alter extension pg_keeper update');
-    assert.deepEqual(await catalogOf(server, 'former_extension'), await catalogOf(server, 'fresh'));
-    assert.deepEqual(await sql('former_extension', state), earlier);
-    const dumped = `select array_agg(o::regclass::text order by o::regclass::text) as tables from pg_extension e, unnest(e.extconfig) o
+    test('is the same by its script and by its migrations', async (context) => {
+      if (!needsExtension(context)) return;
+      await newDatabase(named('former_extension'));
+      await newDatabase(named('former_migration'));
+      await sql(named('former_extension'), `create extension pg_keeper version '${release.version}' cascade`);
+      await migrateToFormer(named('former_migration'));
+      const former = await catalogOf(server, named('former_migration'));
+      assert.deepEqual(former, await catalogOf(server, named('former_extension')));
+      assert.deepEqual(await sql(named('former_migration'), 'select pgkeeper.version()'), [
+        { version: release.version },
+      ]);
+    });
+
+    test('upgraded by ALTER EXTENSION UPDATE it is what CREATE EXTENSION makes, with its rows', async (context) => {
+      if (!needsExtension(context)) return;
+      await sql(named('former_extension'), rows);
+      const earlier = await rowsIn(named('former_extension'));
+      await sql(named('former_extension'), 'alter extension pg_keeper update');
+      assert.deepEqual(await catalogOf(server, named('former_extension')), await catalogOf(server, 'fresh'));
+      assert.deepEqual(await rowsIn(named('former_extension'), Object.keys(earlier)), earlier);
+      const dumped = `select array_agg(o::regclass::text order by o::regclass::text) as tables from pg_extension e, unnest(e.extconfig) o
       where e.extname = 'pg_keeper'`;
-    assert.deepEqual(await sql('former_extension', dumped), await sql('fresh', dumped));
-    const members = `select pg_describe_object(d.classid, d.objid, 0) as object from pg_depend d
+      assert.deepEqual(await sql(named('former_extension'), dumped), await sql('fresh', dumped));
+      const members = `select pg_describe_object(d.classid, d.objid, 0) as object from pg_depend d
       join pg_extension e on e.oid = d.refobjid and e.extname = 'pg_keeper' and d.deptype = 'e' order by 1`;
-    assert.deepEqual(await sql('former_extension', members), await sql('fresh', members));
-    await sql('former_extension', 'drop extension pg_keeper');
-  });
+      assert.deepEqual(await sql(named('former_extension'), members), await sql('fresh', members));
+      await sql(named('former_extension'), 'drop extension pg_keeper');
+    });
 
-  test('upgraded by migration it is what all migrations make in an empty database', async () => {
-    await newDatabase('fresh_migration');
-    assert.equal((await migrateUp({ connection: connection('fresh_migration') })).kind, 'done');
-    await newDatabase('stepwise');
-    await migrateToFormer('stepwise');
-    await sql('stepwise', rows);
-    const earlier = await sql('stepwise', state);
-    assert.equal((await migrateUp({ connection: connection('stepwise') })).kind, 'done');
-    assert.deepEqual(await catalogOf(server, 'stepwise'), await catalogOf(server, 'fresh_migration'));
-    assert.deepEqual(await sql('stepwise', state), earlier);
-    if (extension.kind === 'ready')
-      assert.deepEqual(await catalogOf(server, 'stepwise'), await catalogOf(server, 'fresh'));
-  });
+    test('upgraded by migration it is what all migrations make in an empty database', async () => {
+      await newDatabase(named('stepwise'));
+      await migrateToFormer(named('stepwise'));
+      await sql(named('stepwise'), rows);
+      const earlier = await rowsIn(named('stepwise'));
+      assert.equal((await migrateUp({ connection: connection(named('stepwise')) })).kind, 'done');
+      assert.deepEqual(
+        await catalogOf(server, named('stepwise')),
+        await catalogOf(server, 'fresh_migration'),
+      );
+      assert.deepEqual(await rowsIn(named('stepwise'), Object.keys(earlier)), earlier);
+      if (extension.kind === 'ready')
+        assert.deepEqual(await catalogOf(server, named('stepwise')), await catalogOf(server, 'fresh'));
+    });
 
-  test('three upgrades at once upgrade once', async () => {
-    await newDatabase('at_once');
-    await migrateToFormer('at_once');
-    const outcomes = await Promise.all([1, 2, 3].map(() => migrateUp({ connection: connection('at_once') })));
-    assert.deepEqual(outcomes.map(({ kind }) => kind).sort(), ['done', 'nothing-to-do', 'nothing-to-do']);
-    assert.deepEqual(await catalogOf(server, 'at_once'), await catalogOf(server, 'fresh_migration'));
-  });
+    test('three upgrades at once upgrade once', async () => {
+      await newDatabase(named('at_once'));
+      await migrateToFormer(named('at_once'));
+      const outcomes = await Promise.all(
+        [1, 2, 3].map(() => migrateUp({ connection: connection(named('at_once')) })),
+      );
+      assert.deepEqual(outcomes.map(({ kind }) => kind).sort(), ['done', 'nothing-to-do', 'nothing-to-do']);
+      assert.deepEqual(await catalogOf(server, named('at_once')), await catalogOf(server, 'fresh_migration'));
+    });
 
-  test('the way back leads to the old objects, and all of it away leaves what was there before', async () => {
-    await newDatabase('back');
-    await sql('back', 'create extension dblink');
-    const earlier = await objectsIn(server, 'back');
-    await migrateToFormer('back');
-    const former = await catalogOf(server, 'back');
-    assert.equal((await migrateUp({ connection: connection('back') })).kind, 'done');
-    await sql('back', `begin; ${newestMigration().down}; commit`);
-    assert.deepEqual(await catalogOf(server, 'back'), former);
-    await sql('back', `begin; ${newestMigration().up}; commit`);
-    assert.equal((await migrateDown({ connection: connection('back') })).kind, 'done');
-    assert.deepEqual(await objectsIn(server, 'back'), earlier);
-  });
+    test('the way back leads to the old objects, and all of it away leaves what was there before', async () => {
+      await newDatabase(named('back'));
+      await sql(named('back'), 'create extension dblink');
+      const earlier = await objectsIn(server, named('back'));
+      await migrateToFormer(named('back'));
+      const former = await catalogOf(server, named('back'));
+      assert.equal((await migrateUp({ connection: connection(named('back')) })).kind, 'done');
+      await sql(named('back'), `begin; ${migrationsAfter(release.count).down}; commit`);
+      assert.deepEqual(await catalogOf(server, named('back')), former);
+      await sql(named('back'), `begin; ${migrationsAfter(release.count).up}; commit`);
+      assert.equal((await migrateDown({ connection: connection(named('back')) })).kind, 'done');
+      assert.deepEqual(await objectsIn(server, named('back')), earlier);
+    });
 
-  test('gives roles that may use the old objects the same on the new ones, and nobody else anything', async () => {
-    await newDatabase('granted');
-    await migrateToFormer('granted');
-    await sql(
-      'granted',
-      `${formerGrants}; grant usage on schema pgkeeper to monitor; grant select on pgkeeper.status to monitor`,
-    );
-    assert.equal((await migrateUp({ connection: connection('granted') })).kind, 'done');
-    const rights = `select c.oid::regclass::text as object, c.relacl::text as acl from pg_class c
+    test('gives roles that may use the old objects the same on the new ones, and nobody else anything', async () => {
+      await newDatabase(named('granted'));
+      await migrateToFormer(named('granted'));
+      await sql(
+        named('granted'),
+        `${release.grants}; grant usage on schema pgkeeper to monitor; grant select on pgkeeper.status to monitor`,
+      );
+      assert.equal((await migrateUp({ connection: connection(named('granted')) })).kind, 'done');
+      const rights = `select c.oid::regclass::text as object, c.relacl::text as acl from pg_class c
         where c.relnamespace = 'pgkeeper'::regnamespace and c.relkind in ('r', 'v', 'S')
       union all select p.oid::regprocedure::text, p.proacl::text from pg_proc p where p.pronamespace = 'pgkeeper'::regnamespace order by 1`;
-    const upgraded = await sql<{ object: string; acl: string }>('granted', rights);
-    if (installation.major >= 15) {
-      await sql('granted', grantsFor(role, { withoutPassword: false }));
-      assert.deepEqual(await sql('granted', rights), upgraded, 'grants.sql has nothing to add');
-    }
-    for (const { object, acl } of upgraded) {
-      assert.ok(acl !== null && !/[{,]=/.test(acl), `${object} is granted to PUBLIC`);
-      if (/monitor=/.test(acl)) assert.match(object, /status$|^pgkeeper$/);
-    }
-  });
+      const upgraded = await sql<{ object: string; acl: string }>(named('granted'), rights);
+      if (installation.major >= 15) {
+        await sql(named('granted'), grantsFor(role, { withoutPassword: false }));
+        assert.deepEqual(await sql(named('granted'), rights), upgraded, 'grants.sql has nothing to add');
+      }
+      for (const { object, acl } of upgraded) {
+        assert.ok(acl !== null && !/[{,]=/.test(acl), `${object} is granted to PUBLIC`);
+        if (/monitor=/.test(acl)) assert.match(object, /status$|^pgkeeper$/);
+      }
+    });
 
-  test('locks nothing of cluster_state that a worker, or a standby in an election, needs', async () => {
-    await newDatabase('locks');
-    await migrateToFormer('locks');
-    await sql('locks', rows);
-    const [busy, upgrade] = [
-      await server.connect('postgres', 'locks'),
-      await server.connect('postgres', 'locks'),
-    ];
-    try {
-      // As a worker that writes, and is slow.
-      await busy.query('begin; update pgkeeper.cluster_state set epoch = epoch + 1');
-      await upgrade.query(`set lock_timeout = '5s'; begin`);
-      await upgrade.query(newestMigration().up);
-      const { rows: locks } = await upgrade.query<{ mode: string }>(
-        `select mode from pg_locks where pid = pg_backend_pid() and relation = 'pgkeeper.cluster_state'::regclass`,
+    test('locks nothing of cluster_state that a worker, or a standby in an election, needs', async () => {
+      await newDatabase(named('locks'));
+      await migrateToFormer(named('locks'));
+      await sql(named('locks'), rows);
+      const [busy, upgrade] = [
+        await server.connect('postgres', named('locks')),
+        await server.connect('postgres', named('locks')),
+      ];
+      try {
+        // As a worker that writes, and is slow.
+        await busy.query('begin; update pgkeeper.cluster_state set epoch = epoch + 1');
+        await upgrade.query(`set lock_timeout = '5s'; begin`);
+        await upgrade.query(migrationsAfter(release.count).up);
+        const { rows: locks } = await upgrade.query<{ mode: string }>(
+          `select mode from pg_locks where pid = pg_backend_pid() and relation = 'pgkeeper.cluster_state'::regclass`,
+        );
+        const modes = locks.map(({ mode }) => mode);
+        const harmless = ['AccessShareLock', 'RowShareLock', 'RowExclusiveLock', 'ShareUpdateExclusiveLock'];
+        assert.deepEqual(
+          modes.filter((mode) => !harmless.includes(mode)),
+          [],
+        );
+        await upgrade.query('commit');
+        await busy.query('commit');
+      } finally {
+        await Promise.all([busy.end(), upgrade.end()]);
+      }
+      const [row] = await sql(
+        named('locks'),
+        'select epoch, pgkeeper.version() as version from pgkeeper.cluster_state',
       );
-      const modes = locks.map(({ mode }) => mode);
-      const harmless = ['AccessShareLock', 'RowShareLock', 'RowExclusiveLock', 'ShareUpdateExclusiveLock'];
-      assert.deepEqual(
-        modes.filter((mode) => !harmless.includes(mode)),
-        [],
-      );
-      await upgrade.query('commit');
-      await busy.query('commit');
-    } finally {
-      await Promise.all([busy.end(), upgrade.end()]);
-    }
-    const [row] = await sql(
-      'locks',
-      'select epoch, pgkeeper.version() as version from pgkeeper.cluster_state',
-    );
-    const { version } = JSON.parse(readFileSync(join(packageFolder, 'package.json'), 'utf8')) as {
-      version: string;
-    };
-    assert.deepEqual(row, { epoch: '1', version });
+      const { version } = JSON.parse(readFileSync(join(packageFolder, 'package.json'), 'utf8')) as {
+        version: string;
+      };
+      assert.deepEqual(row, { epoch: '1', version });
+    });
   });
-});

@@ -1,6 +1,6 @@
 /**
- * From 0.1.0 to this release in a cluster that works: old and new workers beside each other, new workers with old objects, then the
- * other objects under them. Every step with a failover.
+ * A rolling upgrade of a working cluster: old and new workers together, new workers on old objects, then
+ * the upgrade of the objects. Every step includes a failover. The usual run starts from the last release.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -12,16 +12,18 @@ import { grantsFor } from '../../src/testbed/grants.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper, program } from '../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../support/failover-cluster.js';
+import { everything } from '../support/part.js';
 import { ReleasedProgram } from '../support/released-program.js';
 import { skipLoudly } from '../support/skip.js';
 
-const released = ReleasedProgram.build('0.1.0');
-
-if (released === null) {
-  test('a rolling upgrade', (context) =>
-    skipLoudly(context, 'the history of this repository is not here, so 0.1.0 cannot be built'));
-} else {
-  describe('a rolling upgrade from 0.1.0', { concurrency: false }, () => {
+for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
+  const released = ReleasedProgram.build(version);
+  if (released === null) {
+    test(`a rolling upgrade from ${version}`, (context) =>
+      skipLoudly(context, `the history of this repository is not here, so ${version} cannot be built`));
+    continue;
+  }
+  describe(`a rolling upgrade from ${version}`, { concurrency: false }, () => {
     let three: FailoverCluster;
 
     before(async () => {
@@ -39,7 +41,7 @@ if (released === null) {
     });
 
     const step = stepsOn(() => three);
-    const older = `the installed objects have version 0.1.0, this program is ${programVersion()}`;
+    const older = `the installed objects have version ${version}, this program is ${programVersion()}`;
 
     async function renew(node: TestNode): Promise<void> {
       assert.equal(await node.worker.stop(), 0);
@@ -62,7 +64,7 @@ if (released === null) {
       'two new workers and an old one with old objects: the old master is replaced, and follows',
       async () => {
         const installed = await three.node('n1').server.query('select pgkeeper.version() as version');
-        assert.deepEqual(installed, [{ version: '0.1.0' }]);
+        assert.deepEqual(installed, [{ version }]);
         await three.untilAllVote('n1');
         for (const name of ['n2', 'n3']) {
           await renew(three.node(name));
@@ -86,9 +88,11 @@ if (released === null) {
         new RegExp(`${older}; the cluster is kept all the same`),
       );
       assert.equal(check.code, 0, check.out);
-      const refused = await pgkeeper(['add-witness', 'w', 'host=a', '-d', master.server.conninfo()]);
+      const own = master.server.conninfo();
+      const refused = await pgkeeper(['add-witness', 'w', own, '-d', own]);
       assert.equal(refused.code, 1);
-      assert.match(refused.err, /older than this program/);
+      // Witnesses came with 0.2.0. Its objects take the call and refuse only the server.
+      assert.match(refused.err, version === '0.1.0' ? /older than this program/ : /member of this cluster/);
     });
 
     step('with its master lost and one worker away an old worker takes over among new ones', async () => {
