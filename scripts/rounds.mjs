@@ -36,19 +36,27 @@ function headOf(error) {
   return lines.slice(0, 85).map((line) => `      ${line.trim().slice(0, 300)}`);
 }
 
+/** Whether the error is, or was caused by, a SafetyViolation of test/support/safety.ts. */
+function isSafetyViolation(error) {
+  if (typeof error !== 'object' || error === null) return false;
+  return error.code === 'PGKEEPER_SAFETY_VIOLATION' || isSafetyViolation(error.cause);
+}
+
 /**
- * The same files may be run again on another server: each round is a process environment of its own. `secondTry`: real clusters answer to
- * a machine that stands still for a second, so what fails there is run once more, with nothing beside it, and told of whatever comes
- * of it. A write that was acknowledged and lost, or acknowledged by two servers, gets no second try.
+ * Runs `files` with `environment`. With `secondTry`, a file that fails is run once more, alone, because a
+ * machine that stalls for a second can fail a test of a real cluster. The first failure is still reported.
+ * A file with a safety violation is never retried: a race that loses data may not show a second time.
  */
 export async function round(title, files, { concurrency, environment = {}, timeoutMs, secondTry = false }) {
   if (files.length === 0) return;
   console.log(`\n== ${title}`);
   Object.assign(process.env, environment);
   const first = await runFiles(title, files, { concurrency, timeout: timeoutMs });
-  const failed = files.filter((file) => first.some((one) => one.file === file && one.lines.length > 0));
-  const isFinal = !secondTry || first.some(({ lines }) => /acknowledged/.test(lines[1] ?? ''));
-  if (isFinal || failed.length === 0) return count(first);
+  const failed = files.filter((file) => {
+    const failures = first.filter((one) => one.file === file && one.outcome === 'failed');
+    return failures.length > 0 && !failures.some(({ isUnsafe }) => isUnsafe);
+  });
+  if (!secondTry || failed.length === 0) return count(first);
   count(first.filter(({ file }) => !failed.includes(file)));
   console.log(`\n== ${title}: once more, what failed`);
   const second = await runFiles(title, failed, { concurrency: 1, timeout: timeoutMs });
@@ -117,7 +125,9 @@ async function runFiles(title, files, options) {
     const { name, details } = test;
     // A suite fails with its tests; what breaks it besides, such as its preparation, is a failure of its own.
     if (details.error?.failureType === 'subtestsFailed') return takeIn(test);
-    takeIn(test, { outcome: 'failed', lines: [`  ${title}: ${name}`, ...headOf(details.error)] });
+    const isUnsafe = isSafetyViolation(details.error);
+    const heading = `  ${title}: ${name}${isUnsafe ? ' (SAFETY VIOLATION)' : ''}`;
+    takeIn(test, { outcome: 'failed', isUnsafe, lines: [heading, ...headOf(details.error)] });
   });
   await new Promise((resolve, reject) => {
     const output = stream.compose(new spec());

@@ -17,6 +17,7 @@ import { auditWrites, createWritesTable, Writer } from '../../src/testbed/writer
 import { pgkeeper, program } from '../support/command-line.js';
 import { DebianLayout, whyNoDebian } from '../support/debian-layout.js';
 import { installation, keepaliveMs, untilAllVote } from '../support/failover-cluster.js';
+import { assertNoneLost, withLogs } from '../support/safety.js';
 import { skipLoudly } from '../support/skip.js';
 
 const why = whyNoDebian(installation);
@@ -95,7 +96,7 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
 
   const nothingLost = async (node: TestNode) => {
     const audit = await auditWrites([writer], node.server);
-    assert.deepEqual(audit.lost, []);
+    assertNoneLost(audit.lost, node.name);
     assert.ok(audit.acknowledged > 10);
   };
   const step = (name: string, run: () => Promise<void>) =>
@@ -103,7 +104,7 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
       try {
         await run();
       } catch (error) {
-        throw new Error(`${error instanceof Error ? error.stack : String(error)}\n${cluster.logs()}`);
+        throw withLogs(error, cluster.logs());
       }
     });
 

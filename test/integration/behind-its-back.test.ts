@@ -21,6 +21,7 @@ import {
   syncModes,
 } from '../support/failover-cluster.js';
 import { everything } from '../support/part.js';
+import { assertNoneAcknowledged, assertNoneLost, assertSafe } from '../support/safety.js';
 import { startKilled } from '../support/start-killed.js';
 
 const counts = existsSync(join(installation.binDirectory, 'pg_waldump'));
@@ -56,7 +57,9 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
       await three.untilAllVote(master.name);
       assert.equal((await three.master()).name, master.name);
       assert.equal((await registryOf(master)).epoch, epoch, 'it was no reason for an election');
-      assert.ok(three.writer.acknowledged.every(({ at, server }) => at < since || server === master.name));
+      assertNoneAcknowledged(
+        three.writer.acknowledged.filter(({ at, server }) => at >= since && server !== master.name),
+      );
     }
 
     /** With sync nothing; without it what only a killed master had, each commit of it set aside by its worker since `wall`. */
@@ -65,13 +68,13 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
       const more = lost.filter((id) => !lostBefore.includes(id));
       lostBefore = lost;
       if (more.length === 0) return;
-      assert.equal(syncNames, '', `with sync these are lost: ${more.join(' ')}`);
+      if (syncNames !== '') assertNoneLost(more, master.name);
       const told = three.cluster.nodes
         .flatMap(({ worker }) => worker.decisions(wall))
         .filter(({ reason }) => reason === 'wal-set-aside');
-      assert.ok(told.length > 0, `lost, and nobody told: ${more.join(' ')}`);
+      assertSafe(told.length > 0, `lost, and nobody told: ${more.join(' ')}`);
       const commits = told.reduce((sum, { fields }) => sum + Number(fields['commits']), 0);
-      if (counts) assert.ok(more.length <= commits, `${commits} commits told, lost: ${more.join(' ')}`);
+      if (counts) assertSafe(more.length <= commits, `${commits} commits told, lost: ${more.join(' ')}`);
     }
 
     // A worker is superuser before version 15, and loses none.
@@ -141,11 +144,11 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
       }
       assert.ok(await isStandby(standby));
       if (syncNames !== '') {
-        assert.deepEqual(misled.acknowledged, [], 'the promoted one acknowledged nothing');
+        assertNoneAcknowledged(misled.acknowledged);
       } else if (misled.acknowledged.length > 0) {
         // Nothing holds commits there: what it took before its worker ended it is kept, and told.
         const aside = standby.worker.decisions(wall).find(({ reason }) => reason === 'wal-set-aside');
-        assert.ok(aside !== undefined, 'what the promoted one took is set aside');
+        assertSafe(aside !== undefined, 'the commits of the promoted standby were not set aside');
         if (counts) assert.ok(Number(aside.fields['commits']) >= misled.acknowledged.length);
       }
       await three.assertNothingLost(master);

@@ -9,6 +9,7 @@ import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from '../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../support/failover-cluster.js';
 import { losePower } from '../support/guards.js';
+import { assertNoneAcknowledged, assertSafe } from '../support/safety.js';
 import { startKilled } from '../support/start-killed.js';
 
 const isLinux = process.platform === 'linux';
@@ -60,10 +61,10 @@ describe('pgkeeper fence-after-boot', {
       anotherBoot(old);
       assert.match(await boot(old), /starts as a standby/);
       const [row] = await old.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
-      assert.equal(row?.standby, true, 'nothing is acknowledged before its worker runs');
+      assertSafe(row?.standby === true, 'the deposed master is writable before its worker runs');
       old.worker.start();
       await three.cluster.untilSettled(next.name);
-      assert.deepEqual(pinned.acknowledged, []);
+      assertNoneAcknowledged(pinned.acknowledged);
     },
   );
 

@@ -10,6 +10,7 @@ import { textOf } from '../../src/process/text-of.js';
 import { until } from '../../src/testbed/until.js';
 import { environment, type Running, start } from '../support/command-line.js';
 import { installation } from '../support/registry-servers.js';
+import { assertSafe } from '../support/safety.js';
 
 const bin = ['--bin', installation.binDirectory];
 
@@ -63,6 +64,7 @@ test('the demo', { concurrency: false }, async (suite) => {
     const demo = start(['demo', ...bin]);
     const memory = await watchMemory(demo);
     const out = demo.out();
+    assertSafe(!/^of these lost +[1-9]/m.test(out), `the demo lost acknowledged rows:\n${out}`);
     assert.equal(await demo.ended, 0, out);
     assert.match(out, /^acknowledged rows, counted on n[23] +[1-9]\d*$/m);
     assert.match(out, /^of these lost +0$/m);

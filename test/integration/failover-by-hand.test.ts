@@ -6,6 +6,7 @@ import { keeperRole } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper, startOnTerminal } from '../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, registryOf, stepsOn } from '../support/failover-cluster.js';
+import { assertNoneAcknowledged } from '../support/safety.js';
 
 describe('failover by hand', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -115,7 +116,7 @@ describe('failover by hand', { concurrency: false }, () => {
       const [row] = await old.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
       return row?.standby;
     });
-    assert.equal(pinned.acknowledged.length, 0);
+    assertNoneAcknowledged(pinned.acknowledged);
     await three.untilWriting();
     assert.equal((await registryOf(three.node('n3'))).master, 'n3');
   });

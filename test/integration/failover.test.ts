@@ -11,6 +11,7 @@ import {
   registryOf,
   stepsOn,
 } from '../support/failover-cluster.js';
+import { assertNoneAcknowledged, assertSafe } from '../support/safety.js';
 
 describe('failover of three servers with synchronous replication', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -46,11 +47,8 @@ describe('failover of three servers with synchronous replication', { concurrency
       assert.notEqual(role?.marked, 'on', 'the mark of the fence is gone');
       await three.assertNothingLost(next);
       three.assertNoOverlap(since, pinned);
-      assert.equal(
-        pinned.firstSince(three.writer.firstSince(since, old.name)?.at ?? since),
-        null,
-        'the deposed master acknowledged nothing',
-      );
+      const takenOverAt = three.writer.firstSince(since, old.name)?.at ?? since;
+      assertNoneAcknowledged(pinned.acknowledged.filter(({ at }) => at > takenOverAt));
     },
   );
 
@@ -76,11 +74,7 @@ describe('failover of three servers with synchronous replication', { concurrency
     await delay(1000);
     old.worker.thaw();
     await three.cluster.untilSettled(next.name);
-    assert.equal(
-      pinned.acknowledged.filter(({ at }) => at > (first?.at ?? 0)).length,
-      0,
-      'the deposed master acknowledged nothing',
-    );
+    assertNoneAcknowledged(pinned.acknowledged.filter(({ at }) => at > (first?.at ?? 0)));
     await three.assertNothingLost(next);
   });
 
@@ -161,7 +155,7 @@ describe('failover of three servers with synchronous replication', { concurrency
       await three.assertNothingLost(next);
       three.assertNoOverlap(since);
       const [bulk] = await next.server.query<{ rows: number }>('select count(*)::int as rows from bulk');
-      assert.equal(bulk?.rows, 30_000, 'what was acknowledged as a whole is there as a whole');
+      assertSafe(bulk?.rows === 30_000, `${bulk?.rows} of 30000 acknowledged rows are on ${next.name}`);
     },
   );
 

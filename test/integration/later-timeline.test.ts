@@ -9,6 +9,7 @@ import { freePort } from '../../src/testbed/free-port.js';
 import { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { installation } from '../support/failover-cluster.js';
+import { SafetyViolation } from '../support/safety.js';
 
 /** n1, and n2 and n3 that stream from it. */
 class ThreeServers {
@@ -89,6 +90,8 @@ describe('a standby that was killed soon after its master changed', { concurrenc
     await until('it has the rows', async () => {
       const [row] = await third.query<{ count: number }>('select count(*)::int as count from rows');
       return row?.count === 1000;
+    }).catch((cause: unknown) => {
+      throw new SafetyViolation('n3 lacks the rows that it has acknowledged', { cause });
     });
   });
 });

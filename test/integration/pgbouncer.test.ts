@@ -8,6 +8,7 @@ import { pgkeeper } from '../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../support/failover-cluster.js';
 import { hasPgBouncer, PooledWriter, TestPgBouncer } from '../support/pgbouncer.js';
 import { untilFinished } from '../support/requests.js';
+import { assertNoneLost } from '../support/safety.js';
 import { skipLoudly } from '../support/skip.js';
 
 const writerCount = 4;
@@ -72,16 +73,15 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
   async function assertNoneHurt(node: TestNode): Promise<void> {
     // Taken out, so that the steps after this one are judged by their own.
     const seen = writers.flatMap(({ errors }) => errors.splice(0));
-    assert.deepEqual(seen, [], `no client saw an error: ${seen.join('; ')}\n${bouncer.lastLog()}`);
     // They go on writing: what is acknowledged from now on may be missing in the answer.
     const sure = writers.flatMap(({ acknowledged }) => acknowledged);
     const rows = await node.server.query<{ id: string }>(`select id from ${writesTable}`);
     const found = new Set(rows.map(({ id }) => Number(id)));
-    assert.deepEqual(
+    assertNoneLost(
       sure.filter((id) => !found.has(id)),
-      [],
-      'no acknowledged row is lost',
+      node.name,
     );
+    assert.deepEqual(seen, [], `no client saw an error: ${seen.join('; ')}\n${bouncer.lastLog()}`);
   }
 
   async function codesOf(node: TestNode): Promise<readonly string[]> {

@@ -5,6 +5,7 @@ import { makeServers } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from '../support/command-line.js';
 import { FailoverCluster, registryOf, stepsOn } from '../support/failover-cluster.js';
+import { assertSafe } from '../support/safety.js';
 import { Witness, witnessRole } from '../support/witness.js';
 
 describe('two nodes and a witness', { concurrency: false }, () => {
@@ -139,7 +140,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
       const blocked = await other.worker.untilDecision('election-blocked', wall, 90_000);
       assert.match(blocked.msg, new RegExp(`waiting for ${master.name}`));
       const [row] = await other.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
-      assert.equal(row?.standby, true);
+      assertSafe(row?.standby === true, `${other.name} was promoted without the commits of ${master.name}`);
       const there = ['-d', other.server.conninfo()];
       const explained = await pgkeeper(['explain', ...there]);
       assert.match(explained.out, /nobody would be promoted/);

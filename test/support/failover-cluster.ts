@@ -10,6 +10,7 @@ import { until } from '../../src/testbed/until.js';
 import { auditWrites, createWritesTable, overlapOf, Writer } from '../../src/testbed/writer.js';
 import { program } from './command-line.js';
 import { preparedServers } from './prepared-servers.js';
+import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
 /** Three servers, what is promised and what is not: the end of a title, and synchronous_standby_names. */
@@ -149,7 +150,7 @@ export class FailoverCluster {
   /** Every acknowledged row of every client so far is on `node`. */
   async assertNothingLost(node: TestNode): Promise<void> {
     const audit = await auditWrites([this.writer, ...this.#pinned], node.server);
-    assert.deepEqual(audit.lost, [], 'every acknowledged row is on the present master');
+    assertNoneLost(audit.lost, node.name);
     assert.ok(audit.acknowledged > 0, 'rows were acknowledged at all');
   }
 
@@ -171,7 +172,7 @@ export class FailoverCluster {
     const all = [this.writer, ...pinned]
       .flatMap(({ acknowledged }) => acknowledged)
       .filter(({ at }) => at > since);
-    assert.equal(overlapOf(all), 0, 'two servers acknowledged at the same time');
+    assertNoOverlap(overlapOf(all));
   }
 
   async remove(): Promise<void> {
@@ -182,9 +183,7 @@ export class FailoverCluster {
 
   /** For a failed test: what the workers thought. */
   explain(error: unknown): Error {
-    return new Error(
-      `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n${this.cluster.logs()}`,
-    );
+    return withLogs(error, this.cluster.logs());
   }
 }
 

@@ -18,6 +18,7 @@ import {
 } from './fault-record.js';
 import { FaultScene, facts, type SceneOptions } from './fault-scene.js';
 import { whyNoHosts } from './hosts.js';
+import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 import { skipLoudly } from './skip.js';
 
 export interface Expected {
@@ -129,9 +130,7 @@ async function play(
     });
     judge(measured, expectedOf(scene, expected), old, now, events, lost);
   } catch (error) {
-    throw new Error(
-      `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n${scene.cluster.logs()}`,
-    );
+    throw withLogs(error, scene.cluster.logs());
   }
 }
 
@@ -168,9 +167,8 @@ function judge(
   lost: readonly number[],
 ): void {
   const codes = new Set(events.map(({ code }) => code));
-  if (measured.sync) assert.deepEqual(lost, [], 'every acknowledged row is on the master of the end');
-  if (expected.mayOverlap !== true)
-    assert.equal(measured.overlapMs, 0, 'two servers acknowledged at the same time, ms');
+  if (measured.sync) assertNoneLost(lost, now.name);
+  if (expected.mayOverlap !== true) assertNoOverlap(measured.overlapMs);
   if (expected.master === 'same') {
     assert.equal(now.name, old.name, 'the master is the same');
     assert.equal(measured.promotions, 0, 'nobody was promoted');
