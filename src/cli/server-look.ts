@@ -4,6 +4,7 @@ import type { WitnessKey } from '../core/effects.js';
 import type { Observation } from '../core/types.js';
 import { queryWithDeadline } from '../postgres/connect.js';
 import { observeBy } from '../postgres/look.js';
+import { isWorkerSql } from '../postgres/observation.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -55,6 +56,8 @@ export interface Answered {
   readonly keeperSettings: Readonly<Record<string, string | null>>;
   /** What its worker says that it goes by. Null = no worker, or one of an older release. */
   readonly workerSettings: ShownSettings | null;
+  /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
+  readonly diskNotices?: readonly string[];
 }
 
 const detailsSql = (withRegistry: boolean) => `
@@ -64,6 +67,8 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows,
+  (select json_agg(a.application_name) from pg_stat_activity a
+   where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
       extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
    from pg_stat_activity a where a.application_name like 'pgk %') as workers,
@@ -87,6 +92,7 @@ interface DetailsRow {
   readonly replayed_age_ms: string | null;
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
+  readonly disk_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
   readonly holder: string | null;
   readonly registered: readonly RegisteredNode[] | null;
@@ -169,5 +175,6 @@ async function lookInside(
     replayedAgeMs: details.replayed_age_ms === null ? null : Math.max(0, Number(details.replayed_age_ms)),
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
+    diskNotices: details.disk_notices ?? [],
   };
 }
