@@ -3,8 +3,10 @@
  * flags. Nothing is connected here (session.ts), so that asking for help loads no driver.
  */
 import type { Command } from 'commander';
-import { isUri, keywordOf, parseConninfo, withKeywords } from '../core/conninfo.js';
+import { conninfoProblem, isUri, keywordOf, parseConninfo, withKeywords } from '../core/conninfo.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
+
+export { conninfoProblem };
 
 export interface ConnectionOptions {
   readonly host?: string;
@@ -45,16 +47,4 @@ export function withOwnPassword(conninfo: string): string {
   return !password || keywordOf(conninfo, 'password') !== undefined
     ? conninfo
     : withKeywords(conninfo, { password });
-}
-
-/** Why a conninfo cannot be read. The word at fault may be a piece of a password that was not quoted. */
-export function conninfoProblem(conninfo: string, message: string): string {
-  const isGrammar = /^(missing|unterminated|invalid connection option)/.test(message);
-  if (!isGrammar) return message;
-  const hint = isUri(conninfo)
-    ? 'special characters in a URI are written as %XX'
-    : 'a value with blanks stands in single quotes, with \\ before quotes and backslashes inside';
-  const isOpen = isUri(conninfo) ? /"[a-z_]+"$/.test(message) : !/password|secret/i.test(conninfo);
-  if (isOpen) return `${message}; ${hint}`;
-  return `${message.replace(/"[^"]+"/g, (word) => (word === '"="' ? word : '"***"'))}; ${hint}`;
 }

@@ -4,13 +4,13 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { parseConninfo } from '../core/conninfo.js';
+import { registeredConninfoProblem } from '../core/conninfo-rules.js';
 import { parseDuration } from '../core/duration.js';
 import { queryWithDeadline } from '../postgres/connect.js';
 import { classifyFailure } from '../postgres/failure.js';
 import { nodeNameProblem } from '../settings/check.js';
 import { lookAtCluster } from './cluster-look.js';
-import { type ConnectionOptions, conninfoOf, conninfoProblem } from './connection-options.js';
+import { type ConnectionOptions, conninfoOf } from './connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 import { onMaster } from './on-master.js';
 import { printJson, say } from './output.js';
@@ -42,12 +42,9 @@ export async function runAdd(
   const problem = nodeNameProblem(name);
   if (problem !== null) throw new CommandFailure(exitCodes.usage, `${kind} name "${name}" ${problem}`);
   if (conninfo.trim() === '') throw new CommandFailure(exitCodes.usage, 'the conninfo must not be empty');
-  const parsed = parseConninfo(conninfo);
-  if (parsed.kind === 'problem')
-    throw new CommandFailure(
-      exitCodes.usage,
-      `the conninfo of the ${kind}: ${conninfoProblem(conninfo, parsed.message)}`,
-    );
+  const unusable = registeredConninfoProblem(conninfo);
+  if (unusable !== null)
+    throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
   const timeoutMs = timeoutOf(options);
   return onMaster(conninfoOf(options), async ({ client }) => {
     // It says so when it has to wait.

@@ -88,6 +88,11 @@ export function classifyFailure(error: unknown): Failure {
 
 const silent: ReadonlySet<FailureKind> = new Set<FailureKind>(['refused', 'timeout', 'unreachable', 'cut']);
 
+/** True if nothing answered at that address, so the server may be down. */
+export function isSilence(kind: FailureKind): boolean {
+  return silent.has(kind);
+}
+
 /** Did a living PostgreSQL say this? */
 export function speaksProtocol(kind: FailureKind): boolean {
   return !silent.has(kind);
