@@ -15,6 +15,7 @@ import {
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { textOf } from '../text-of.js';
+import { walNames } from './data-layout.js';
 
 /** Of a server that is copied: oid -> path. */
 export type Tablespaces = ReadonlyMap<string, string>;
@@ -42,10 +43,15 @@ function mountPlaces(): readonly string[] {
     );
 }
 
+export function mountsInside(dataDirectory: string): readonly string[] {
+  if (!existsSync(dataDirectory)) return [];
+  const prefix = `${realpathSync(dataDirectory)}/`;
+  return mountPlaces().filter((place) => place.startsWith(prefix));
+}
+
 /** It can be neither removed nor replaced, and would go away with the old data. */
 export function refuseMountsInside(dataDirectory: string): void {
-  if (!existsSync(dataDirectory)) return;
-  const place = mountPlaces().find((one) => one.startsWith(`${realpathSync(dataDirectory)}/`));
+  const [place] = mountsInside(dataDirectory);
   if (place !== undefined)
     throw new Error(`${place} is mounted inside the data directory: make it a link to a mount elsewhere`);
 }
@@ -98,9 +104,6 @@ function filledPlaces(
     ...(wal === null ? [] : [wal]),
   ];
 }
-
-const walNames =
-  /^([0-9A-F]{24}(\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|xlogtemp\.\d+|archive_status|summaries)$/;
 
 /** Paths of what this server has there. PostgreSQL lets no two servers of one version share a tablespace's folder. */
 function ownParts(dataDirectory: string): readonly string[] {
