@@ -16,6 +16,24 @@ export type ElectionPhase =
   | 'establish'
   | 'names';
 
+/** Something that an election does at most once in a phase. */
+export type ElectionStep =
+  | 'waited'
+  | 'held'
+  | 'outwaits'
+  | 'rivals'
+  | 'follow'
+  | 'stopped'
+  | 'own receiver ended'
+  | 'own resumed'
+  | 'word'
+  | 'hold'
+  | 'without hold'
+  | 'end-sessions'
+  | 'promote'
+  | 'epoch'
+  | 'names';
+
 export interface Election extends Confirmation {
   readonly kind: 'electing';
   /** failover: the master is gone. claim: the own server is writable and asks to stay (start, or after a gap). */
@@ -59,7 +77,10 @@ export interface Election extends Confirmation {
   holdProven: boolean;
   /** Until when another one that fought for an epoch may believe in its votes. */
   rivalsUntil: number;
-  sent: Set<string>;
+  /** Steps taken in this phase. */
+  readonly sent: Set<ElectionStep>;
+  /** Nodes that, in this phase, were re-pointed or put under the commit hold; told to stop streaming; told to resume replay. */
+  readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed', Set<string>>>;
   writtenLsn: Lsn | null;
   sync: SyncRow | null;
   /** The row in force when the freeze ended. The witness that kept it may be out of hand by the row of the epoch. */

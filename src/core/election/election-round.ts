@@ -50,6 +50,7 @@ export function startElection(
     holdProven: false,
     rivalsUntil: Number.NEGATIVE_INFINITY,
     sent: new Set(),
+    sentTo: { pointed: new Set(), stopped: new Set(), resumed: new Set() },
     writtenLsn: null,
     flushedAt: null,
     sync: null,
@@ -65,6 +66,7 @@ export function enterPhase(k: Keeper, e: Election, phase: ElectionPhase): void {
   e.phase = phase;
   e.phaseAt = k.now;
   e.sent.clear();
+  for (const nodes of Object.values(e.sentTo)) nodes.clear();
 }
 
 /** Nothing was promoted or written for it yet. */

@@ -27,7 +27,7 @@ export function freezeOne(
   const own = ownLink(k).obs;
   if (link?.obs === undefined || link.obs === null || own === null || e.frozen.has(voter.name)) return;
   if (!link.obs.inRecovery) return holdLeftover(k, turn, e, link);
-  if (!e.sent.has(voter.name)) {
+  if (!e.sentTo.pointed.has(voter.name)) {
     if (mustStopFirst(link.obs, e.epoch)) return stopFirst(k, turn, e, link, link.obs, voter);
     if (mayShowTooLittle(link, link.obs, e.epoch)) return awaitReplay(k, turn, e, link);
     if (hasMoreUnreplayed(link.obs, own)) return awaitReplay(k, turn, e, link);
@@ -86,11 +86,11 @@ function pointAtSelf(
         own.primaryConninfo,
       );
   if (!send(k, turn, link, { kind: 'follow', conninfo, slots: own.slots ?? [] })) return;
-  e.sent.add(voter.name);
+  e.sentTo.pointed.add(voter.name);
 }
 
 /** A writable leftover of an older epoch: its commits wait from now on; it follows nobody and counts for nothing. */
 function holdLeftover(k: Keeper, turn: Turn, e: Election, link: Link): void {
-  if (link.obs?.names === holdNames || e.sent.has(link.voter)) return;
-  if (send(k, turn, link, { kind: 'set-names', names: holdNames })) e.sent.add(link.voter);
+  if (link.obs?.names === holdNames || e.sentTo.pointed.has(link.voter)) return;
+  if (send(k, turn, link, { kind: 'set-names', names: holdNames })) e.sentTo.pointed.add(link.voter);
 }

@@ -113,7 +113,7 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
   if (seen.some((obs) => obs && ours && hasOwnWal(ours, obs))) return false;
   const allStopped = others.every(({ name }) => {
     const obs = linkOf(k, name)?.obs;
-    return !obs?.inRecovery || e.sent.has(name) || !mustStopFirst(obs, e.epoch);
+    return !obs?.inRecovery || e.sentTo.pointed.has(name) || !mustStopFirst(obs, e.epoch);
   });
   return allStopped || due(k, turn, e.phaseAt + othersBoundMs);
 }
@@ -172,19 +172,17 @@ export function stopFirst(
   obs: Observation,
   voter: Voter,
 ): void {
-  const mark = `${voter.name} stopped`;
   noteNotStopped(k, link);
-  if (!followsNobody(obs) && !e.sent.has(mark)) {
+  if (!followsNobody(obs) && !e.sentTo.stopped.has(voter.name)) {
     const conninfo = stoppedConninfo(voter, obs.primaryConninfo);
-    if (send(k, turn, link, { kind: 'follow', conninfo })) e.sent.add(mark);
+    if (send(k, turn, link, { kind: 'follow', conninfo })) e.sentTo.stopped.add(voter.name);
   } else if (!helpReplay(k, turn, e, link)) observe(k, turn, link, 3);
 }
 
 /** Ends client sessions there: only where it is replay that keeps the server from its new source. */
 export function helpReplay(k: Keeper, turn: Turn, e: Election, link: Link): boolean {
   if (link.obs !== null && isSettled(link.obs) && !link.obs.replayPaused) return false;
-  const mark = `${link.voter} resumed`;
-  if (k.now - e.phaseAt <= resumeAfterMs || e.sent.has(mark)) return false;
-  if (send(k, turn, link, { kind: 'resume-replay' })) e.sent.add(mark);
+  if (k.now - e.phaseAt <= resumeAfterMs || e.sentTo.resumed.has(link.voter)) return false;
+  if (send(k, turn, link, { kind: 'resume-replay' })) e.sentTo.resumed.add(link.voter);
   return true;
 }

@@ -190,8 +190,8 @@ export const givenUp: readonly Scenario[] = [
       replacements: [
         ...one(
           'core/election/freeze-node.js',
-          'e.sent.add(voter.name);',
-          'e.sent.add(voter.name), (link.foughtFor = e.epoch);',
+          'e.sentTo.pointed.add(voter.name);',
+          'e.sentTo.pointed.add(voter.name), (link.foughtFor = e.epoch);',
         ),
         ...noProof,
       ],
