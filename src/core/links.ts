@@ -12,6 +12,7 @@ import { due, isIdle, note, send, type Turn } from './turn.js';
 import {
   isSignOfLife,
   isStopping,
+  type LinkFailure,
   type Observation,
   pollDeadlineMs,
   type Registry,
@@ -218,7 +219,14 @@ function lost(
   }
   if (wasOpen && before === null && link.voter !== k.settings.name) {
     note(k, turn, 'node-lost', { voter: link.voter, failure: event.failure, detail: event.detail });
-  }
+  } else noteFailure(k, turn, link, event.failure);
+}
+
+/** Logs a failure whose cause is in its detail (a password, a certificate, a full lock table), once for each cause. */
+function noteFailure(k: Keeper, turn: Turn, link: Link, failure: LinkFailure): void {
+  if ((failure !== 'speaks' && failure !== 'unreachable') || link.saidFailure === link.detail) return;
+  link.saidFailure = link.detail;
+  note(k, turn, 'cannot-connect', { voter: link.voter, detail: link.detail });
 }
 
 function leaveForeign(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
@@ -250,6 +258,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.trace = null;
     link.underNoticeSince = null;
     link.failure = null;
+    link.saidFailure = null;
     link.startingSince = null;
     link.obsAt = Number.NEGATIVE_INFINITY;
     signOfLife(link, link.openingSince);

@@ -35,6 +35,7 @@ export function newLink(voter: string, now: number): Link {
     trace: null,
     recognised: null,
     saidForeign: null,
+    saidFailure: null,
     startingSince: null,
   };
 }
@@ -81,6 +82,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     wordAskedAt: Number.NEGATIVE_INFINITY,
     awakeSince: now,
     isLossOutdated: false,
+    walProgress: null,
+    diskStallLoggedAt: Number.NEGATIVE_INFINITY,
     fencingRuns: false,
     forced: null,
   };

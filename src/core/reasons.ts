@@ -21,6 +21,8 @@ export const reasons = {
   'server-retire-failed': 'could not prove the own server dead: {detail}; trying again',
   'server-started': 'the own server was started again as a standby',
   'server-start-failed': 'the own server does not start: {detail}; next try in {retryMs} ms',
+  'limits-raised':
+    'raised {changes} in postgresql.auto.conf: a standby does not start with less than its master has',
   'server-refuses': 'the own server runs and refuses the sessions of this worker: {detail}',
   'server-back': 'the own server answers again',
   'master-suspected':
@@ -61,6 +63,10 @@ export const reasons = {
   'lease-kept': 'lease taken without a change of master: {held} of {voters} votes, epoch {epoch}',
   'lease-lapsed': 'lease lapsed: {held} of {voters} votes good, {needed} needed; {what}',
   'claim-failed': 'this server is writable but may not be: {why}; fencing it',
+  'master-behind':
+    '{peer} has WAL that this master lacks ({theirs} > {ours}): the data directory was restored or lost writes; fencing this server, which needs a fresh copy',
+  'master-behind-seen':
+    '{master} has less WAL than this standby ({theirs} < {ours}): it was restored or lost writes; not streaming from it',
   'newer-master': '{master} is master of epoch {epoch}',
   'under-notice':
     'another node has found this worker silent on {voter}, and is waiting for the end of its lease; that vote counts again when it has seen this worker back',
@@ -94,6 +100,7 @@ export const reasons = {
   'voter-removed': '{voter} is no longer a voter: {voters} voters, {needed} make a majority',
   'node-following': '{voter} follows this node',
   'node-lost': '{voter} does not answer ({failure})',
+  'cannot-connect': 'cannot use {voter}: {detail}',
   'node-back': '{voter} answers again',
   'leftover-held': '{voter} is writable in old epoch {epoch}; its commits are held and its sessions ended',
   'next-master': 'next master is {next}',
@@ -199,6 +206,10 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'pause-overruled',
   'lease-lapsed-paused',
   'server-left-alone',
+  'limits-raised',
+  'master-behind-seen',
+  'master-behind',
+  'cannot-connect',
   'archive-gap',
   'disk-full',
   'disk-stalled',

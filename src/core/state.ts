@@ -88,6 +88,8 @@ export interface Link {
   /** The run (`startedAt`) of the right server that was seen last; what was told of another one in its place, told again when that changes. */
   recognised: number | null;
   saidForeign: string | null;
+  /** Why a connection failed, as last logged. Null after a success. */
+  saidFailure: string | null;
   /** Since when that voter answers nothing but "starting up" or "shutting down". */
   startingSince: number | null;
 }
@@ -257,6 +259,9 @@ export interface Keeper {
   awakeSince: number;
   /** A master was seen since that word accepted a loss. */
   isLossOutdated: boolean;
+  /** The local server's WAL position, and when it was first seen there. */
+  walProgress: { readonly position: Lsn; readonly at: number } | null;
+  diskStallLoggedAt: number;
   /** fencing_command is under way, for this election or one before. */
   fencingRuns: boolean;
   /** The registry without voters whose loss an operator accepted, for one election; null = none under way. */

@@ -19,6 +19,7 @@ import {
   seenSince,
 } from './links.js';
 import { ingestOwnRow } from './own-row.js';
+import { ingestDiskStall, ingestWalProgress } from './own-server/disk-stall.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRejoin } from './own-server/rejoin.js';
 import { trackPause } from './pause.js';
@@ -72,6 +73,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     if (k.role.kind === 'master') k.role.ownAliveAt = k.now;
   }
   if (event.kind === 'note') note(k, turn, event.code, event.details);
+  if (event.kind === 'disk-stalled') ingestDiskStall(k, turn, event);
   if (event.kind === 'hint') for (const link of k.links.values()) hintLink(k, link.voter);
   if (event.kind === 'hook-done' && event.hook === 'fencing') k.fencingRuns = false;
   if (event.kind === 'hook-done' && event.ran) {
@@ -84,6 +86,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestNotice(k, turn, arrived);
     ingestVote(k, turn, arrived);
     ingestOwnRow(k, arrived);
+    ingestWalProgress(k, arrived);
     ingestReport(k, arrived);
     ingestWord(k, arrived);
     ingestHearing(k, arrived);
@@ -184,7 +187,7 @@ const reportPauseMs = 5000;
 
 /** Decisions and the state go to the master's tables, when its session has nothing better to do. */
 function report(k: Keeper, turn: Turn): void {
-  const link = k.role.kind === 'master' ? ownLink(k) : k.role.kind === 'standby' ? masterLink(k) : undefined;
+  const link = reportLink(k);
   if (link?.obs === undefined || link.obs === null || link.obs.inRecovery || !isIdle(link)) return;
   // What was seen on an earlier session may be the master before its restart: it would end this one, and so on.
   if (!seenSince(link, link.openedAt)) return;
@@ -193,6 +196,13 @@ function report(k: Keeper, turn: Turn): void {
   if (k.journal.length === 0 && state === k.reportedState) return;
   if (!due(k, turn, k.reportAfter)) return;
   send(k, turn, link, { kind: 'report', events: k.journal.slice(0, 50), state });
+}
+
+/** A node whose server is down reports too: its events say why, and that server may stay down for long. */
+function reportLink(k: Keeper): Link | undefined {
+  if (k.role.kind === 'master') return ownLink(k);
+  if (k.role.kind === 'standby') return masterLink(k);
+  return k.role.kind === 'down' || k.role.kind === 'rejoining' ? livingMaster(k) : undefined;
 }
 
 function ingestReport(k: Keeper, arrived: Arrived): void {

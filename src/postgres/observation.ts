@@ -87,7 +87,8 @@ select set_config('application_name', $1, false),
   case when r.recovering then pg_is_wal_replay_paused() else false end as replay_paused,
   case when r.recovering then ${waitsForWalSql} else true end as at_end,
   case when r.recovering then exists (select from pg_stat_activity where backend_type = 'startup'
-    and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', 'BufferPin') or wait_event like 'RecoveryConflict%')) else false end as held_up,
+    and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', 'BufferPin') or wait_event like 'RecoveryConflict%'
+      or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
   current_setting('restore_command') <> '' as reads_archive,
   current_setting('primary_conninfo') as primary_conninfo,

@@ -210,7 +210,9 @@ function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
 function waitForReplay(k: Keeper, turn: Turn, e: Election): void {
   observe(k, turn, ownLink(k), 5);
   if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
-    note(k, turn, 'election-aborted', { why: 'replay of what was received does not end' });
+    note(k, turn, 'election-aborted', {
+      why: 'replay does not end on this node (pgkeeper explain names the cause)',
+    });
     return abandon(k, turn, e, randomBetween(k, 500, 1500));
   }
   if (

@@ -69,11 +69,16 @@ export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): b
 export function whyNoMajority(k: Keeper, e: Election): string {
   const replaying = heldVoters(k).filter(({ kind, name }) => {
     const obs = linkOf(k, name)?.obs;
-    return kind === 'node' && obs?.inRecovery && hasOpenBallot(obs, e.epoch) && !isSettled(obs);
+    return (
+      kind === 'node' &&
+      obs?.inRecovery &&
+      (hasOpenBallot(obs, e.epoch) || obs.replayHeldUp) &&
+      !isSettled(obs)
+    );
   });
   const why = 'less than a majority can follow or be compared';
   if (replaying.length === 0) return why;
-  return `${why}: replay has not ended on ${replaying.map(({ name }) => name).join(', ')}`;
+  return `${why}: replay has not ended on ${replaying.map(({ name }) => name).join(', ')} (pgkeeper explain names the cause)`;
 }
 
 /**

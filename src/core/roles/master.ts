@@ -215,25 +215,22 @@ export function ingestMaster(
   if (arrived === null) return;
   if (arrived.answer.kind === 'proven') m.holdProven = arrived.answer.proven;
   if (arrived.voter === k.settings.name && arrived.answer.kind === 'observed') {
-    noteStreaming(k, m, arrived.answer.observation, arrived.sentAt);
+    noteStreaming(k, m, arrived.answer.observation);
   }
   ingestSync(k, turn, m, arrived);
   ingestMembership(m, arrived);
 }
 
 /**
- * Of a host that vanished the server believes for wal_sender_timeout that it streams. It does where nothing is outstanding,
- * where its position moves, or where its server answers this worker.
+ * A standby counts as streaming while it has flushed everything or its flush position moves. pg_stat_replication
+ * alone proves nothing: it lists a host that vanished, or whose disk hangs, until wal_sender_timeout.
  */
-function noteStreaming(k: Keeper, m: Master, obs: Observation, askedAt: number): void {
+function noteStreaming(k: Keeper, m: Master, obs: Observation): void {
   for (const { name, flushLsn } of obs.replication.filter(isOnThisHistory)) {
     if (flushLsn === null) continue;
     const moves = flushLsn >= obs.received || m.flushedTo.get(name) !== flushLsn;
     m.flushedTo.set(name, flushLsn);
-    const link = linkOf(k, name);
-    // One that is only starting answers, too.
-    const answers = link?.session === 'open' && askedAt - link.lastAlive < failoverTimeMs(k.settings) / 2;
-    if (moves || link === undefined || answers) {
+    if (moves || linkOf(k, name) === undefined) {
       m.streamingAt.set(name, k.now);
       m.leavingSince.delete(name);
     }

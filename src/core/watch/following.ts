@@ -54,7 +54,10 @@ export function hasOldPassword({ primaryConninfo }: Observation, target: Voter):
 /** One that leads nowhere and names no user had no credentials to keep: libpq would take the user of the system. */
 function tellsAnything(conninfo: string): boolean {
   if (conninfo.trim() === '') return false;
-  return addressOf(conninfo)?.host !== noServer || keywordOf(conninfo, 'user') !== undefined;
+  return (
+    addressOf(conninfo)?.host !== noServer ||
+    ['user', 'service'].some((name) => keywordOf(conninfo, name) !== undefined)
+  );
 }
 
 /**

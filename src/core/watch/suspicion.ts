@@ -23,8 +23,8 @@ import { failoverTimeMs, type Observation, pollDeadlineMs, type Voter } from '..
 export const addressOf = remembering((conninfo): { readonly host: string; readonly port: number } | null => {
   const parsed = parseConninfo(conninfo);
   if (parsed.kind !== 'parsed') return null;
-  const host = parsed.keywords.get('host') ?? parsed.keywords.get('hostaddr') ?? '';
-  return { host, port: Number(parsed.keywords.get('port') ?? '5432') };
+  const host = parsed.keywords.get('host') || parsed.keywords.get('hostaddr') || '';
+  return { host, port: Number(parsed.keywords.get('port') || '5432') };
 });
 
 /** Does that server's WAL receiver get messages from this voter? */

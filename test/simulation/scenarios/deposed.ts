@@ -41,7 +41,7 @@ export const deposed: readonly Scenario[] = [
       }
       stage.run(6000);
       seemsDead(stage, 'n1', ['n2', 'n3', 'n4']);
-      stage.untilDecided('n2', 'nodes-frozen', 3000);
+      stage.untilDecided('n2', 'nodes-frozen', 5000);
       stage.host('n2').stallWorker();
       stage.heal('n1', ['n2', 'n5']);
       stage.run(2000);

@@ -152,7 +152,7 @@ export const slowReplay: readonly Scenario[] = [
       const namesIt = () =>
         stage
           .decisions('election-aborted', 'n2')
-          .some(({ details }) => String(details['why']).endsWith('replay has not ended on n3'));
+          .some(({ details }) => String(details['why']).includes('replay has not ended on n3'));
       stage.until('n2 says whose replay it waits for', namesIt);
       replays();
       stage.untilMaster('n2');

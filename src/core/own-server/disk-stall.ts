@@ -1,0 +1,69 @@
+/**
+ * The local disk accepts no write. Such a master still answers polls and renews its lease while no commit returns,
+ * so nothing else would replace it.
+ */
+import type { KeeperEvent } from '../events.js';
+import { linkOf, ownLink, votersOf } from '../links.js';
+import { isLeftAlone } from '../pause.js';
+import { objectionTo, restriction } from '../ranking.js';
+import type { Arrived, Keeper } from '../state.js';
+import { note, type Turn } from '../turn.js';
+import { failoverTimeMs, type Registry } from '../types.js';
+import { neededVotes } from '../votes/lease.js';
+import { retire } from './own-server.js';
+
+type Stall = Extract<KeeperEvent, { kind: 'disk-stalled' }>;
+
+/** A stall that does not lead to a failover is logged once in this time. */
+const logEveryMs = 60_000;
+
+/** Remembers when the local server's WAL position last moved: a slow disk that makes progress is left alone. */
+export function ingestWalProgress(k: Keeper, { voter, answer }: Arrived): void {
+  if (voter !== k.settings.name || answer.kind !== 'observed') return;
+  const { received } = answer.observation;
+  if (k.walProgress?.position !== received) k.walProgress = { position: received, at: k.now };
+}
+
+export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle }: Stall): void {
+  const boundMs = failoverTimeMs(k.settings);
+  const walMoves = k.walProgress !== null && k.now - k.walProgress.at < boundMs;
+  const { role } = k;
+  if (role.kind === 'down' && role.server !== 'unknown') return;
+  if (forMs < boundMs || (walMoves && !deviceIdle)) return;
+  const whyNot = whyNotReplaced(k);
+  if (whyNot !== null && k.now < k.diskStallLoggedAt + logEveryMs) return;
+  k.diskStallLoggedAt = k.now;
+  const action = whyNot ?? 'stopping this master, so that a standby takes over';
+  note(k, turn, 'disk-stalled', { path, forMs: Math.round(forMs), action });
+  if (whyNot === null) retire(k, turn);
+}
+
+/** Null = the server is to be stopped. Without a successor it keeps running, because it still serves reads. */
+function whyNotReplaced(k: Keeper): string | null {
+  const { registry } = k;
+  if (registry === null || !isRunningMaster(k, registry))
+    return 'this node cannot store WAL until the disk answers';
+  if (isLeftAlone(k)) return 'the cluster is paused, so this master is not replaced';
+  return hasSuccessor(k, registry) ? null : 'no standby could take over safely, so this master keeps running';
+}
+
+/** In any role: a write that hangs costs the worker its local session, and it then reconnects and claims again. */
+function isRunningMaster(k: Keeper, registry: Registry): boolean {
+  return (
+    k.role.kind !== 'rejoining' && registry.master === k.settings.name && ownLink(k).obs?.inRecovery === false
+  );
+}
+
+/** The voters that answer are a majority without this node, have every acknowledged commit, and include a candidate. */
+function hasSuccessor(k: Keeper, registry: Registry): boolean {
+  const others = votersOf(k).flatMap((voter) => {
+    const link = linkOf(k, voter.name);
+    const obs = link?.session === 'open' && link !== ownLink(k) ? link.obs : null;
+    return obs === null ? [] : [{ voter, obs }];
+  });
+  return (
+    others.length >= neededVotes(k) &&
+    restriction(registry, new Set(others.map(({ voter }) => voter.name)), false).satisfied &&
+    others.some(({ voter, obs }) => objectionTo(voter, obs, registry) === null)
+  );
+}
