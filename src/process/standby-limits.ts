@@ -1,0 +1,46 @@
+/**
+ * The five settings of which a standby needs at least as much as its master. When the master raises one, the
+ * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old value.
+ */
+import { join } from 'node:path';
+import type { Note } from '../core/reasons.js';
+import { bytesAt } from './bytes-at.js';
+import { changeConfiguration } from './configuration-change.js';
+import { lastValue } from './configuration-file.js';
+import { readDataDirectory } from './data-directory.js';
+
+/** In the order of ControlFileData (catalog/pg_control.h), with PostgreSQL's defaults. */
+const limits = [
+  ['max_connections', 100],
+  ['max_worker_processes', 8],
+  ['max_wal_senders', 10],
+  ['max_prepared_transactions', 0],
+  ['max_locks_per_transaction', 64],
+] as const;
+
+/** Offset of MaxConnections in pg_control, the same in PostgreSQL 14 to 18. Each limit takes 4 bytes. */
+const firstOffset = 180;
+
+/**
+ * Raises each limit that is below the master's value. Replay stores those values in pg_control before it checks them.
+ * Returns what to log; null = nothing was changed.
+ */
+export function raiseLimits(dataDirectory: string): Note | null {
+  const directory = readDataDirectory(dataDirectory);
+  if (typeof directory === 'string') return null;
+  const stored = bytesAt(join(dataDirectory, 'global', 'pg_control'), firstOffset, 4 * limits.length);
+  const tooLow = limits
+    .map(([name, initial], i) => ({
+      name,
+      present: Number(lastValue(directory.contents.entries, name) ?? initial),
+      needed: stored.readInt32LE(4 * i),
+    }))
+    .filter(({ present, needed }) => present < needed);
+  if (tooLow.length === 0) return null;
+  changeConfiguration(
+    join(dataDirectory, 'postgresql.auto.conf'),
+    Object.fromEntries(tooLow.map(({ name, needed }) => [name, String(needed)])),
+  );
+  const changes = tooLow.map(({ name, present, needed }) => `${name} from ${present} to ${needed}`);
+  return { code: 'limits-raised', details: { changes: changes.join(', ') } };
+}
