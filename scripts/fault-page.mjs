@@ -37,6 +37,7 @@ wall clock of all programs of one host.
 | overlap | for how long two servers wrote at the same time: a row counts when it was acknowledged, or when it was sent if the master of the end has it, which means that it was written before that one was promoted and only its client heard of it late. Must be 0, but for one case without synchronous replication: a frozen master that wakes up acknowledges what it had under way |
 | no writes | the longest time, from the fault until the cluster was whole again, in which no client anywhere was told that a row is safe. A measurement, not a promise |
 | promoted | servers promoted. 0 = the master stayed |
+| explain | whom \`pgkeeper explain\` named just before the master crashed, and who took over without an operator, if that is another. Where it names nobody, no standby may take over. Where it names one, a node of its ranking must, unless the master is back first: clients write on, so the order can change |
 | told | reason codes of \`pgkeeper events\`, per node, in the order of their first time (xN = so often), without those about single links. *master* is the one when the fault came, *next* the one at the end |
 
 Each case must also end whole by itself once the fault is over: one master, every node streams from it, synchronous replication as wished,
@@ -52,16 +53,23 @@ function suitesOf(all) {
       const rows = all.filter((record) => record.suite === suite).map(rowOf);
       return `## ${suite[0].toUpperCase()}${suite.slice(1)}
 
-| case | lost | overlap, ms | no writes, ms | promoted | told |
-|---|---|---|---|---|---|
+| case | lost | overlap, ms | no writes, ms | promoted | explain | told |
+|---|---|---|---|---|---|---|
 ${rows.join('\n')}
 `;
     })
     .join('\n');
 }
 
+function predictionText(prediction) {
+  if (prediction === null) return '-';
+  const { master, predicted, tookOver } = prediction;
+  if (tookOver === predicted) return `${predicted ?? 'nobody'}: right`;
+  return `${predicted ?? 'nobody'}: ${tookOver === master ? 'the master was back first' : `it was ${tookOver ?? 'nobody'}`}`;
+}
+
 function rowOf({ name, measured, events }) {
-  if (measured === null) return `| ${name} | - | - | - | - | not run: ${events} |`;
-  const { lost, overlapMs, silenceMs, promotions } = measured;
-  return `| ${name} | ${lost} | ${Math.round(overlapMs)} | ${Math.round(silenceMs)} | ${promotions} | ${events} |`;
+  if (measured === null) return `| ${name} | - | - | - | - | - | not run: ${events} |`;
+  const { lost, overlapMs, silenceMs, promotions, prediction } = measured;
+  return `| ${name} | ${lost} | ${Math.round(overlapMs)} | ${Math.round(silenceMs)} | ${promotions} | ${predictionText(prediction)} | ${events} |`;
 }

@@ -33,14 +33,14 @@ const [pattern = ''] = positionals;
 const given = values.bin === undefined ? null : resolve(values.bin);
 /** What differs from one major version to the next: SQL, views and functions, votes, and one failover. */
 const dependsOnVersion =
-  /(registry-(functions|install|upgrade|rights)|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
+  /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
 /** Single servers, in folders and on ports of their own: no times of a cluster are looked at. */
 const isLight =
   /(registry-.*|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|commands-refused|older-source|copy-inside|copy-source)\.test\.js$/;
 /** Clusters in which little hangs on when things happen: several at a time, with a longer T. In this order, the longest first. */
 const patient =
   `two-nodes rejoin slots planned-work pgbouncer witness clone commands behind-its-back rolling-upgrade
-  standbys boot adopt failover-by-hand missing-wal archive service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
+  standbys advice boot adopt failover-by-hand missing-wal archive service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
     /\s+/,
   );
 const placeOf = (file) => patient.indexOf(basename(file, '.test.js'));

@@ -27,7 +27,7 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
 /** Whom the others could not follow is not promoted, and no look at the servers shows that. */
 export function withRefusals(forecast: Forecast, following: readonly Finding[]): Forecast {
   const refusals = following.flatMap(({ level, node, text }) =>
-    level === 'problem' ? [`${node} ${text}; pgkeeper check shows what mends it`] : [],
+    level === 'problem' ? [`${node} ${text}; pgkeeper check shows how to fix it`] : [],
   );
   return { ...forecast, warnings: [...forecast.warnings, ...refusals] };
 }
@@ -50,8 +50,8 @@ export function linesOf(forecast: Forecast): readonly string[] {
     ...forecast.blocked_by.map((block) =>
       item(`${forecast.master_alive ? 'Would be blocked' : 'Blocked'}: ${block}.`),
     ),
-    ...(forecast.way_out === null ? [] : [item(`Way out: ${forecast.way_out}.`)]),
-    ...forecast.warnings.map((warning) => item(`Warning: ${warning}.`)),
+    ...(forecast.way_out?.split('\n') ?? []).map((step) => item(`Way out: ${sentence(step)}`)),
+    ...forecast.warnings.map((warning) => item(`Warning: ${sentence(warning)}`)),
     ...outageText(forecast),
   ];
 }
@@ -61,6 +61,11 @@ function outageText({ outage, would_promote: next }: Forecast): readonly string[
   if (next === null) return ['Outage: for as long as nobody can be promoted.'];
   if (outage === null) return [];
   return ['Outage:', ...outageLines(outage).map((line) => `  ${wrapped(line, '  ')}`)];
+}
+
+/** No full stop follows an SQL statement, so that it can be copied. */
+function sentence(text: string): string {
+  return text.endsWith(';') ? text : `${text}.`;
 }
 
 function item(text: string): string {

@@ -22,6 +22,7 @@ import { type ConnectionOptions, conninfoOf } from './connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 import { type Forecast, forecastOf, pausedText } from './forecast.js';
 import { neverPromoted } from './never-promoted.js';
+import type { Obstacle } from './obstacles.js';
 import { print, printJson, say, wrapped } from './output.js';
 import { answerBoundMs, connect, withSession } from './session.js';
 import { unknownNode } from './unknown-node.js';
@@ -47,6 +48,8 @@ interface Outlook {
   /** Nodes of which one or more may have acknowledged commits that are not here. */
   readonly awaited: readonly string[];
   readonly blocked_by: readonly string[];
+  /** Of the target, and of the nodes that an election needs. */
+  readonly obstacles: readonly Obstacle[];
   /** A master out of sight that nobody has fenced, because of a pause, and that may acknowledge commits without the others. */
   readonly unfenced: string | null;
   /** Synchronous replication is wished, and no other node answers: it ends, or is degraded. */
@@ -66,6 +69,7 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
     if (options.json === true) printJson(outlook);
     return exitCodes.done;
   }
+  refuseObstacles(outlook, options);
   if (outlook.needs_acceptance && options.acceptDataLoss !== true)
     throw new CommandFailure(
       exitCodes.refused,
@@ -91,6 +95,17 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   if (options.json === true) printJson({ ...outlook, master: target });
   else print(`${target} is master.`);
   return exitCodes.done;
+}
+
+/** Accepting a loss lets the election go on without other nodes. It does not help the target itself. */
+function refuseObstacles({ target, obstacles }: Outlook, { acceptDataLoss }: FailoverOptions): void {
+  const inTheWay = obstacles.filter(({ node }) => node === target || acceptDataLoss !== true);
+  if (inTheWay.length > 0)
+    throw new CommandFailure(
+      exitCodes.refused,
+      `${target} is not promoted: ${inTheWay.map(({ text }) => text).join('; ')}`,
+      inTheWay.map(({ mend }) => mend),
+    );
 }
 
 /** People may think for an hour. By then another master may have acknowledged commits of which they were told nothing. */
@@ -135,7 +150,12 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
   const observation = answered(node)?.observation;
   const gone = cluster.nodes.filter(({ look }) => look.kind === 'silent').map(({ voter }) => voter.name);
   const others = cluster.nodes.filter((other) => other !== node && other.voter.kind === 'node');
-  const majorityLost = forecast.votes.reachable < forecast.votes.needed;
+  const obstacles = forecast.obstacles.filter(
+    (one) => one.blocks || (one.lasting && one.node === node.voter.name),
+  );
+  // A voter with an obstacle answers, so it is not given up.
+  const answering = new Set(obstacles.filter(({ blocks }) => blocks).map((one) => one.node)).size;
+  const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
   // A priority of 0 and a pause keep a node from standing by itself; nothing is lost by its being named.
   const harmless = [neverPromoted(cluster)?.text, pausedText];
   const isLoss = majorityLost || forecast.blocked_by.some((block) => !harmless.includes(block));
@@ -148,7 +168,8 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
     gone,
     majority_lost: majorityLost,
     awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
-    blocked_by: forecast.blocked_by,
+    blocked_by: [...new Set([...obstacles.map(({ text }) => text), ...forecast.blocked_by])],
+    obstacles,
     unfenced,
     loses_sync: cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null),
     needs_acceptance: isLoss || unfenced !== null,
@@ -174,6 +195,7 @@ function linesOf(outlook: Outlook): readonly string[] {
     ...outlook.blocked_by.map((block) =>
       block === pausedText ? 'The cluster is paused: that ends with it.' : `Blocked: ${block}.`,
     ),
+    ...outlook.obstacles.map(({ mend }) => `Way out: ${mend}`),
   ];
   if (outlook.unfenced !== null)
     lines.push(

@@ -22,7 +22,9 @@ import {
   workerStateOf,
 } from './cluster-look.js';
 import { failureText } from './failure-text.js';
+import { heldCommitsOf } from './held-commits.js';
 import { neverPromoted } from './never-promoted.js';
+import { type Obstacle, obstaclesOf, obstacleText } from './obstacles.js';
 import { formatBytes } from './output.js';
 import { quorumOf, twoNodesText } from './quorum-look.js';
 import { wayOutOf } from './way-out.js';
@@ -58,8 +60,10 @@ export interface Forecast {
   readonly why: string;
   readonly places: readonly Place[];
   readonly blocked_by: readonly string[];
-  /** What ends that, where it is more than waiting. */
+  /** What ends that, where it is more than waiting: one step a line. */
   readonly way_out: string | null;
+  /** `blocks`: the election needs that node, and `blocked_by` has the text. */
+  readonly obstacles: readonly (Obstacle & { readonly blocks: boolean })[];
   readonly votes: { readonly voters: number; readonly needed: number; readonly reachable: number };
   readonly commits: {
     readonly members: readonly string[];
@@ -88,40 +92,29 @@ const promotionMs = 500;
 export function forecastOf(cluster: ClusterLook): Forecast {
   const { registry } = cluster;
   const masterNode = cluster.nodes.find((node) => node.voter.name === registry.master);
-  const masterLook = answered(masterNode)?.observation;
-  const masterAlive = masterLook !== undefined && !masterLook.inRecovery;
+  const masterAlive = answered(masterNode)?.observation.inRecovery === false;
   const others = cluster.nodes.filter((node) => !(masterAlive && node === masterNode));
-  const here = new Set(
-    others
-      // Without a row no voter is of a majority.
-      .filter((node) => answered(node)?.observation.registry != null && isVoter(registry, node))
-      .map((node) => node.voter.name),
+  const found = obstaclesOf(cluster);
+  const lasting = found.filter(
+    ({ node, lasting }) => lasting && others.some(({ voter }) => voter.name === node),
   );
-  const ranking = rank(
-    others.flatMap((node) => candidateFor(registry, node) ?? []),
-    preferredOf(registry),
-  );
-  const active = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);
+  const isUsable = ({ voter }: NodeLook) => !lasting.some(({ node }) => node === voter.name);
+  const election = electionAmong(cluster, others.filter(isUsable));
+  const { active, votes, commits } = election;
   const [first] = active;
-  const votes = {
-    voters: registry.voters.length,
-    needed: neededOf(registry, quorumOf(cluster, first?.name ?? null)),
-    reachable: here.size,
-  };
-  const nodesHere = new Set([...here].filter((name) => kindOf(registry, name) === 'node'));
-  const formerMasterHere =
-    !masterAlive && masterLook?.registry?.epoch === registry.epoch && masterLook.readToEnd;
-  const verdict = restriction(registry, nodesHere, formerMasterHere);
-  const commits = {
-    members: registry.syncMembers,
-    needed: registry.syncNeeded,
-    must_be_present: verdict.need,
-    present: verdict.have,
-    satisfied: verdict.satisfied,
-    awaited: awaitedOf(registry, verdict, nodesHere),
-    sync: syncOf(registry),
-  };
-  const blocked = blockedBy(cluster, first, votes, commits, masterAlive);
+  // What is still missing once the operator has removed every obstacle.
+  const cleared = electionAmong(cluster, others);
+  const obstacles = found.map((one) => ({
+    ...one,
+    blocks: lasting.includes(one) && isNeeded(registry, one.node, election, cleared),
+  }));
+  const blocking = obstacles.filter(({ blocks }) => blocks);
+  const blocked = [...blocking.map(({ text }) => text), ...blockedBy(cluster, election, masterAlive)];
+  const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
+  const waysOut = [
+    ...blocking.map(({ mend }) => mend),
+    wayOutOf(cluster, cleared.active[0]?.name, waitsForLost) ?? [],
+  ].flat();
   return {
     epoch: registry.epoch,
     master: registry.master,
@@ -130,22 +123,81 @@ export function forecastOf(cluster: ClusterLook): Forecast {
     why: first === undefined ? 'no node may be promoted' : whyFirst(first, active[1], registry),
     places: others
       .filter((node) => node.voter.kind === 'node')
-      .map((node) => placeOf(cluster, node, active, registry))
+      .map((node) => placeOf(cluster, node, active, lasting))
       .sort((a, b) => (a.place ?? 1000) - (b.place ?? 1000)),
     blocked_by: blocked,
-    way_out: wayOutOf(cluster, first?.name, !masterAlive && (here.size < votes.needed || !verdict.satisfied)),
+    way_out: waysOut.length === 0 ? null : waysOut.join('\n'),
+    obstacles,
     votes,
     commits,
     outage: first === undefined ? null : outageOf(cluster, first, active.length),
     warnings: [
-      (!masterAlive && blocked.length === 0 && heldUpText(cluster, first)) || [],
+      heldCommitsOf(cluster).map(({ text, mend }) => `${text}; ${mend}`),
+      obstacles.filter(({ blocks }) => !blocks).map(obstacleText),
+      (!masterAlive && blocked.length === 0 && found.length === 0 && heldUpText(cluster, first)) || [],
       strangerText(cluster) ?? [],
       twoNodesText(cluster) ?? [],
     ].flat(),
   };
 }
 
-/** Of who is to be promoted and is not yet: the others cannot follow it, its fencing_command fails, or it is about to be over. */
+interface Election extends Pick<Forecast, 'votes' | 'commits'> {
+  /** The candidates whose worker runs, best first. */
+  readonly active: readonly Candidate[];
+}
+
+/** An election in which only `nodes` take part. */
+function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Election {
+  const { registry } = cluster;
+  // A voter that has no cluster state counts for no majority.
+  const here = nodes.filter(
+    (node) => answered(node)?.observation.registry != null && isVoter(registry, node),
+  );
+  const ranking = rank(
+    nodes.flatMap((node) => candidateFor(registry, node) ?? []),
+    preferredOf(registry),
+  );
+  const active = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);
+  const nodesHere = new Set(here.filter(({ voter }) => voter.kind === 'node').map(({ voter }) => voter.name));
+  const former = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
+  const verdict = restriction(
+    registry,
+    nodesHere,
+    former?.registry?.epoch === registry.epoch && former.readToEnd,
+  );
+  return {
+    active,
+    votes: {
+      voters: registry.voters.length,
+      needed: neededOf(registry, quorumOf(cluster, active[0]?.name ?? null)),
+      reachable: here.length,
+    },
+    commits: {
+      members: registry.syncMembers,
+      needed: registry.syncNeeded,
+      must_be_present: verdict.need,
+      present: verdict.have,
+      satisfied: verdict.satisfied,
+      awaited: awaitedOf(registry, verdict, nodesHere),
+      sync: syncOf(registry),
+    },
+  };
+}
+
+function lacksVotes({ votes }: Election): boolean {
+  return votes.reachable < votes.needed;
+}
+
+/** Whether `election` lacks something that `node` would bring: a vote, acknowledged commits, a candidate. */
+function isNeeded(registry: Registry, node: string, election: Election, cleared: Election): boolean {
+  return (
+    (lacksVotes(election) && registry.voters.some(({ name }) => name === node)) ||
+    (!election.commits.satisfied && election.commits.awaited.includes(node)) ||
+    (election.active.length === 0 && cleared.active.some(({ name }) => name === node))
+  );
+}
+
+/** States of a node that is to be promoted and is not yet, for a cause that no server shows. */
 const heldUp: Partial<Record<string, string>> = {
   'standby:blocked': 'is standby:blocked all the same',
   'standby:electing': 'tries at this moment',
@@ -154,15 +206,11 @@ const heldUp: Partial<Record<string, string>> = {
 function heldUpText(cluster: ClusterLook, first: Candidate | undefined): string | null {
   const text = first === undefined ? undefined : heldUp[workerStateOf(cluster, first.name) ?? ''];
   if (first === undefined || text === undefined) return null;
-  return `${first.name} ${text}. If it stays so, the log of its worker says why: election-blocked, when it does not let the others stream from it (pgkeeper check shows what its pg_hba.conf lacks), or fencing-command-failed, when its fencing_command fails`;
+  return `${first.name} ${text}. If it stays so, the log of its worker says why: election-blocked, when the others cannot stream from it, or fencing-command-failed, when its fencing_command fails`;
 }
 
 function isVoter(registry: Registry, node: NodeLook): boolean {
   return registry.voters.some((voter) => voter.name === node.voter.name);
-}
-
-function kindOf(registry: Registry, name: string): 'node' | 'witness' {
-  return registry.voters.find((voter) => voter.name === name)?.kind ?? 'node';
 }
 
 function candidateFor(registry: Registry, node: NodeLook): Candidate | null {
@@ -201,41 +249,41 @@ function placeOf(
   cluster: ClusterLook,
   node: NodeLook,
   active: readonly Candidate[],
-  registry: Registry,
+  obstacles: readonly Obstacle[],
 ): Place {
+  const { registry } = cluster;
   const { name } = node.voter;
   const place = active.findIndex((candidate) => candidate.name === name);
   const self = active[place];
   const better = active[place - 1];
-  if (self === undefined) return { name, place: null, reason: whyNot(cluster, node, registry) };
+  if (self === undefined) return { name, place: null, reason: whyNot(cluster, node, obstacles) };
   const position = `received ${self.timeline}:${formatLsn(self.received)}, priority ${self.priority}`;
   if (better === undefined) return { name, place: 1, reason: position };
   return { name, place: place + 1, reason: `${position}; ${advantage(better, self, registry)}` };
 }
 
-function whyNot(cluster: ClusterLook, node: NodeLook, registry: Registry): string {
+function whyNot(cluster: ClusterLook, node: NodeLook, obstacles: readonly Obstacle[]): string {
+  const { registry } = cluster;
   if (node.look.kind === 'silent') return `cannot be reached from here: ${failureText(node.look.failure)}`;
   const { observation } = node.look;
   if (!isVoter(registry, node)) return 'is registered, but has no vote yet';
   const objection = objectionTo(node.voter, observation, registry);
   if (objection !== null) return objection;
+  const obstacle = obstacles.find((one) => one.node === node.voter.name);
+  if (obstacle !== undefined) return obstacle.cause === 'vote-lock' ? 'cannot vote' : 'its replay is held up';
   return workerStateOf(cluster, node.voter.name) === null
     ? 'has no running worker to promote it'
     : 'may not be promoted';
 }
 
-function blockedBy(
-  cluster: ClusterLook,
-  first: Candidate | undefined,
-  votes: Forecast['votes'],
-  { satisfied, must_be_present: need, present, awaited }: Forecast['commits'],
-  masterAlive: boolean,
-): readonly string[] {
+function blockedBy(cluster: ClusterLook, election: Election, masterAlive: boolean): readonly string[] {
+  const { active, votes } = election;
+  const { satisfied, must_be_present: need, present, awaited } = election.commits;
   const { registry } = cluster;
   const blocks: string[] = [];
-  if (first === undefined) blocks.push(neverPromoted(cluster)?.text ?? 'no node may be promoted');
+  if (active.length === 0) blocks.push(neverPromoted(cluster)?.text ?? 'no node may be promoted');
   if (pauseOf(registry) !== null) blocks.push(pausedText);
-  if (votes.reachable < votes.needed)
+  if (lacksVotes(election))
     blocks.push(
       `no majority: ${votes.reachable} of ${votes.voters} voters would be there, ${votes.needed} are needed`,
     );

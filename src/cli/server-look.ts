@@ -17,6 +17,7 @@ import {
 } from '../postgres/witness.js';
 import { type ShownSettings, shownNameSql, shownSettingsOf } from '../postgres/worker-settings.js';
 import { definitions } from '../settings/settings.js';
+import { isVoteLockSql, isWorkerSessionSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
 
 /** A worker as its sessions on a server show it. */
 export interface WorkerSession {
@@ -46,6 +47,7 @@ export interface Answered {
   readonly workers: readonly WorkerSession[];
   /** Name of the node whose worker holds this server's vote. */
   readonly voteHolder: string | null;
+  readonly obstacleFacts: ObstacleFacts;
   readonly serverVersion: number;
   /** Their wall clock minus ours; true within +- roundTripMs / 2. */
   readonly clockOffsetMs: number;
@@ -71,11 +73,11 @@ select current_setting('server_version_num')::int as server_version,
    where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
       extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
-   from pg_stat_activity a where a.application_name like 'pgk %') as workers,
+   from pg_stat_activity a where a.application_name like 'pgk %' and ${isWorkerSql}) as workers,
   (select a.application_name from pg_locks l join pg_stat_activity a using (pid)
-   where l.locktype = 'advisory' and l.granted and l.mode = 'ExclusiveLock' and l.objsubid = 1
-     and ((l.classid::bigint << 32) | l.objid::bigint) = (select coalesce($2::bigint, c.system_identifier) from pg_control_system() c)
-   limit 1) as holder,
+   where l.granted and l.mode = 'ExclusiveLock' and ${isVoteLockSql('$2')}
+   order by ${isWorkerSessionSql} desc nulls last limit 1) as holder,
+  ${obstacleFactsSql('$2')} as obstacle_facts,
   ${
     withRegistry
       ? `(select json_agg(json_build_object('name', n.name, 'seqno', n.seqno, 'is_master', n.is_master, 'is_nextmaster',
@@ -95,6 +97,7 @@ interface DetailsRow {
   readonly disk_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
   readonly holder: string | null;
+  readonly obstacle_facts: ObstacleFacts;
   readonly registered: readonly RegisteredNode[] | null;
 }
 
@@ -169,6 +172,7 @@ async function lookInside(
       return worker === null ? [] : [{ ...worker, silentMs }];
     }),
     voteHolder: details.holder === null ? null : (workerOf(details.holder)?.node ?? details.holder),
+    obstacleFacts: details.obstacle_facts,
     serverVersion: details.server_version,
     clockOffsetMs: Number(details.clock_ms) - (sentAt + roundTripMs / 2),
     roundTripMs,

@@ -38,7 +38,7 @@ faultSuite(
       scene.strike();
       for (const node of scene.standbys) setClock(node, hour);
       await scene.lasting(500);
-      scene.master.server.kill();
+      await scene.crashMaster('server');
       return takenOver(scene, ['master-crashed', 'master-ready']);
     });
 

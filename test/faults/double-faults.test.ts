@@ -54,8 +54,7 @@ faultSuite('two faults at once', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, 
   });
 
   step('the next master crashes as soon as it writes', {}, async (scene) => {
-    scene.strike();
-    scene.master.server.kill();
+    await scene.crashMaster('server');
     const next = await scene.untilTakenOver();
     next.server.kill();
     await scene.untilWriting();

@@ -50,8 +50,7 @@ faultSuite('bad links of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3
   step('all links slow (80 ms), and the master crashes', { whyNot }, async (scene) => {
     await slowDown(scene, { delayMs: 20, jitterMs: 5 });
     await scene.untilWriting();
-    scene.strike();
-    scene.master.server.kill();
+    await scene.crashMaster('server');
     // A round of votes has 400 ms, which may be too short here: then the old master is back before it is won.
     await scene.untilWriting();
     return { master: 'either', codes: ['master-crashed', 'master-ready'] };

@@ -63,8 +63,7 @@ faultSuite('standbys of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)
     for (const node of scene.standbys) await pauseReplay(node);
     await scene.untilWriting();
     await scene.lasting(1000);
-    scene.strike();
-    scene.master.server.kill();
+    await scene.crashMaster('server');
     return takenOver(scene, ['master-crashed', 'master-ready']);
   });
 
@@ -80,8 +79,7 @@ faultSuite('standbys of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)
     const startup = startupOf(scene.standby(0));
     process.kill(startup, 'SIGSTOP');
     await scene.lasting(1000);
-    scene.strike();
-    scene.master.server.kill();
+    await scene.crashMaster('server');
     // Whoever goes first; the old master may be back by the time the stopped one has given up.
     await scene.untilWriting();
     process.kill(startup, 'SIGCONT');

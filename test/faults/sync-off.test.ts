@@ -110,8 +110,7 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
   });
 
   step('sync off: server of the master crashes', {}, async (scene) => {
-    scene.strike();
-    scene.master.server.kill();
+    await scene.crashMaster('server');
     return takenOver(scene, ['master-crashed', 'master-ready']);
   });
 

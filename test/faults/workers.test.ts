@@ -45,8 +45,7 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
   });
 
   step('worker and guard killed, then the server', {}, async (scene) => {
-    scene.strike();
-    await scene.killAll(scene.master);
+    await scene.crashMaster('host');
     return takenOver(scene, ['master-ready']);
   });
 
@@ -83,9 +82,8 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
   });
 
   step('workers of both standbys killed, and the master crashes', {}, async (scene) => {
-    scene.strike();
     for (const { worker } of scene.standbys) await worker.kill();
-    scene.master.server.kill();
+    await scene.crashMaster('server');
     await scene.lasting(3000);
     return { master: 'either', codes: ['server-crashed'] };
   });

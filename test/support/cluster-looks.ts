@@ -1,6 +1,7 @@
 /** Made-up looks at servers, for tests of what the commands conclude from them. Three healthy nodes unless changed. */
 import type { ServerFacts } from '../../src/cli/check/check-facts.js';
 import type { ClusterLook, NodeLook } from '../../src/cli/cluster-look.js';
+import type { ObstacleFacts } from '../../src/cli/obstacle-facts.js';
 import type { Answered, RegisteredNode } from '../../src/cli/server-look.js';
 import { parseLsn } from '../../src/core/lsn.js';
 import type { Observation, Registry, Voter } from '../../src/core/types.js';
@@ -53,6 +54,15 @@ const standby: Observation = {
   readsArchive: false,
   retryOverride: true,
   overruled: false,
+};
+
+export const noObstacles: ObstacleFacts = {
+  applyDelayMs: 0,
+  conflictDelayMs: 30_000,
+  mayResumeReplay: true,
+  conflict: null,
+  conflictSessions: [],
+  voteLockSessions: [],
 };
 
 export interface NodeChanges {
@@ -115,6 +125,7 @@ export function clusterOf(
         state === null ? [] : [{ node: name, state, silentMs: 100 }],
       ),
       voteHolder: current.master,
+      obstacleFacts: noObstacles,
       serverVersion: 150_000,
       clockOffsetMs: 0,
       roundTripMs: 2,

@@ -30,6 +30,17 @@ export interface Measured {
   /** Longest time without any acknowledged row, from the fault on. */
   readonly silenceMs: number;
   readonly promotions: number;
+  readonly prediction: Prediction | null;
+}
+
+/** What `explain` said just before the master crashed, and what happened. Null = nobody. */
+export interface Prediction {
+  readonly master: string;
+  readonly predicted: string | null;
+  /** Every node to which `explain` gave a place in the ranking. */
+  readonly candidates: readonly string[];
+  /** The first node that acknowledged a row after the crash, without the help of an operator. */
+  readonly tookOver: string | null;
 }
 
 /** The file that scripts/faults.mjs names; nothing is kept otherwise. */

@@ -6,15 +6,17 @@
 import { cpSync, existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Forecast } from '../../src/cli/forecast.js';
 import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { endEverythingIn } from '../../src/testbed/leftovers.js';
 import { until } from '../../src/testbed/until.js';
 import { type Acknowledged, auditRows, createWritesTable } from '../../src/testbed/writer.js';
+import { followAdvice, forecastOn } from './advice.js';
 import { atExit } from './at-exit.js';
 import { ClientBeside } from './client-beside.js';
 import { program } from './command-line.js';
 import { failoverTimeMs, installation, keepaliveMs, leaseTtlMs, untilAllVote } from './failover-cluster.js';
-import { type ClusterFacts, type ToldEvent, toldBy } from './fault-record.js';
+import { type ClusterFacts, type Prediction, type ToldEvent, toldBy } from './fault-record.js';
 import { guardsOf } from './guards.js';
 import { Hosts } from './hosts.js';
 import { preparedServers } from './prepared-servers.js';
@@ -47,6 +49,8 @@ export class FaultScene {
   /** Lost with synchronous replication off, and counted already. */
   readonly #writtenOff = new Set<number>();
   #removed = false;
+  /** Set by `crashMaster`: what `explain` said before, and when the operator followed its advice. */
+  #crash: { readonly forecast: Forecast; readonly at: number; advisedAt: number } | null = null;
 
   constructor(options: SceneOptions) {
     this.options = options;
@@ -142,6 +146,7 @@ export class FaultScene {
   }
 
   async begin(): Promise<void> {
+    this.#crash = null;
     this.#master = await this.untilWhole();
     this.#lastEvent = (await toldBy(this.#master.server.conninfo())).at(-1)?.id ?? 0;
     this.#decided = new Map(
@@ -153,6 +158,37 @@ export class FaultScene {
   /** The fault comes now. */
   strike(): void {
     this.since = performance.now();
+  }
+
+  /** Asks `explain`, then kills the master's server or its whole host. The suite compares the outcome. */
+  async crashMaster(what: 'server' | 'host'): Promise<Forecast> {
+    const forecast = await forecastOn(this.master);
+    this.strike();
+    this.#crash = { forecast, at: this.since, advisedAt: Number.POSITIVE_INFINITY };
+    if (what === 'host') await this.killAll(this.master);
+    else this.master.server.kill();
+    return forecast;
+  }
+
+  /** Runs the statements that `explain` recommends now. */
+  async followAdvice(): Promise<void> {
+    const { way_out: advice } = await forecastOn(this.standby(0));
+    if (this.#crash !== null) this.#crash.advisedAt = performance.now();
+    await followAdvice(this.cluster, advice);
+  }
+
+  /** Null if the present case did not call `crashMaster`. */
+  prediction(): Prediction | null {
+    if (this.#crash === null) return null;
+    const { forecast, at, advisedAt } = this.#crash;
+    const unaided = this.all.filter((row) => row.sentAt > at && row.at < advisedAt);
+    const [first] = unaided.sort((a, b) => a.at - b.at);
+    return {
+      master: this.master.name,
+      predicted: forecast.would_promote,
+      candidates: forecast.places.flatMap(({ name, place }) => (place === null ? [] : [name])),
+      tookOver: first?.server ?? null,
+    };
   }
 
   /** All that belongs to a host: its server, its worker, its guard. */

@@ -13,6 +13,7 @@ import {
   longestSilence,
   type Measured,
   overlapSince,
+  type Prediction,
   summaryOf,
   type ToldEvent,
 } from './fault-record.js';
@@ -119,6 +120,7 @@ async function play(
       overlapMs: overlapSince(rows, scene.since, lost),
       silenceMs: longestSilence(rows, scene.since, end),
       promotions: scene.decided('promoted'),
+      prediction: scene.prediction(),
     };
     keepRecord({
       cluster: facts,
@@ -169,6 +171,7 @@ function judge(
   const codes = new Set(events.map(({ code }) => code));
   if (measured.sync) assertNoneLost(lost, now.name);
   if (expected.mayOverlap !== true) assertNoOverlap(measured.overlapMs);
+  if (measured.prediction !== null) judgePrediction(measured.prediction);
   if (expected.master === 'same') {
     assert.equal(now.name, old.name, 'the master is the same');
     assert.equal(measured.promotions, 0, 'nobody was promoted');
@@ -180,6 +183,16 @@ function judge(
     [],
     `codes that pgkeeper events must tell; it told ${[...codes].join(' ')}`,
   );
+}
+
+/**
+ * `explain` assumes that the master stays away, so one that its worker has restarted contradicts nothing.
+ * Clients write between the forecast and the crash, so any ranked candidate may have the most WAL by then.
+ */
+function judgePrediction({ master, predicted, candidates, tookOver }: Prediction): void {
+  if (tookOver === master) return;
+  const isKept = predicted === null ? tookOver === null : tookOver !== null && candidates.includes(tookOver);
+  assert.ok(isKept, `explain predicted ${predicted ?? 'nobody'}, and ${tookOver ?? 'nobody'} took over`);
 }
 
 function rolesOf(scene: FaultScene, old: TestNode, now: TestNode): (node: string) => string {

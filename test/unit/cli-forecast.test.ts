@@ -5,7 +5,7 @@ import { linesOf } from '../../src/cli/explain.js';
 import { outlookOf } from '../../src/cli/failover.js';
 import { type Forecast, forecastOf, outageLines } from '../../src/cli/forecast.js';
 import { parseLsn } from '../../src/core/lsn.js';
-import { clusterOf, gone, type NodeChanges, voterOf } from '../support/cluster-looks.js';
+import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../support/cluster-looks.js';
 
 test('with equal data the node named first in synchronous_standby_names would be promoted', () => {
   const forecast = forecastOf(clusterOf());
@@ -130,7 +130,7 @@ test('who is held up by its own fencing_command is named, and only while there i
   assert.deepEqual(blocked.blocked_by, []);
   assert.match(
     blocked.warnings.join(),
-    /n2 is standby:blocked all the same.*election-blocked.*pg_hba\.conf.*fencing_command/,
+    /n2 is standby:blocked all the same.*election-blocked.*fencing_command/,
   );
   assert.deepEqual(forecastOf(clusterOf({ n1: lost })).warnings, []);
   assert.deepEqual(forecastOf(clusterOf({ n2: { state: 'standby:blocked' } })).warnings, []);
@@ -241,4 +241,25 @@ test('a witness whose row was deleted makes no majority', () => {
   assert.equal(forecastOf(clusterOf({}, of)).would_promote, 'n2');
   const emptied = forecastOf(clusterOf({ w1: { observation: { registry: null } } }, of));
   assert.deepEqual([emptied.would_promote, emptied.votes.reachable], [null, 1]);
+});
+
+const delayedBy = (applyDelayMs: number) => ({ look: { obstacleFacts: { ...noObstacles, applyDelayMs } } });
+
+test('a delayed standby blocks a failover only where the majority or the synchronous set needs it', () => {
+  const voters = ['n1', 'n2', 'n3', 'n4', 'n5'].map((name, i) => voterOf(name, i + 1));
+  const five = { voters, nodes: voters, syncMembers: ['n2', 'n3', 'n4', 'n5'] };
+  const n2 = delayedBy(3_600_000);
+  assert.equal(forecastOf(clusterOf({ n2 }, { syncMembers: ['n3'] })).would_promote, null, 'the majority');
+  assert.equal(forecastOf(clusterOf({ n2 }, five)).would_promote, null, 'ANY 1 needs every member');
+  const spare = forecastOf(clusterOf({ n2 }, { ...five, syncNeeded: 2, syncWished: 2 }));
+  assert.deepEqual([spare.would_promote, spare.way_out], ['n3', null]);
+  assert.match(spare.warnings.join(), /n2 has recovery_min_apply_delay = 1h/);
+});
+
+test('a short delay, or one with nothing left to replay after the crash, is a warning', () => {
+  for (const changes of [{ n3: delayedBy(2000) }, { n1: { failure: gone }, n3: delayedBy(3_600_000) }]) {
+    const forecast = forecastOf(clusterOf(changes));
+    assert.equal(forecast.would_promote, 'n2');
+    assert.match(forecast.warnings.join(), /n3 has recovery_min_apply_delay/);
+  }
 });

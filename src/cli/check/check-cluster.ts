@@ -2,14 +2,18 @@
 import { formatDuration } from '../../core/duration.js';
 import { answered, type ClusterLook } from '../cluster-look.js';
 import { failureText } from '../failure-text.js';
+import { replayObstacles } from '../obstacles.js';
 import { findingsOfAgreement } from './check-agreement.js';
 import type { Reach, ServerFacts } from './check-facts.js';
+import { limitFindings } from './check-limits.js';
 import { findingsOfQuorum } from './check-quorum.js';
 import { registryFindings } from './check-registry.js';
 import { slotFindings } from './check-slots.js';
 import { syncFindings } from './check-sync.js';
 import { traceFindings } from './check-traces.js';
 import { about, type Finding } from './finding.js';
+
+export { limits } from './check-limits.js';
 
 export function findingsOfCluster(
   cluster: ClusterLook,
@@ -64,50 +68,6 @@ function silentFindings(cluster: ClusterLook, reach: readonly Reach[]): readonly
   });
 }
 
-/** A standby does not start, or stops replaying, with less than its master has. */
-export const limits = [
-  'max_connections',
-  'max_worker_processes',
-  'max_wal_senders',
-  'max_prepared_transactions',
-  'max_locks_per_transaction',
-] as const;
-
-function limitFindings(facts: readonly ServerFacts[]): readonly Finding[] {
-  const master = facts.find((one) => !one.inRecovery);
-  if (master === undefined) return [];
-  const found: Finding[] = [];
-  for (const standby of facts.filter((one) => one.inRecovery)) {
-    for (const name of limits) {
-      const theirs = Number(standby.settings[name]?.value);
-      const ours = Number(master.settings[name]?.value);
-      if (theirs < ours)
-        found.push(
-          about(
-            'problem',
-            standby.name,
-            name,
-            `${name} is ${theirs} here and ${ours} on ${master.name}: a standby must have at least as much as its master`,
-            `on ${standby.name}: ALTER SYSTEM SET ${name} = ${ours}; then restart it`,
-          ),
-        );
-      if (theirs > ours)
-        found.push(
-          about(
-            'warning',
-            standby.name,
-            name,
-            `${name} is ${theirs} here and ${ours} on ${master.name}: after a failover to ${standby.name}, ${master.name} could not come back as its standby`,
-            `on ${master.name}: ALTER SYSTEM SET ${name} = ${theirs}; then restart it, the standbys first`,
-          ),
-        );
-    }
-  }
-  return found.length > 0 || facts.length < 2
-    ? found
-    : [about('ok', null, 'limits', 'every standby has the limits of the master')];
-}
-
 function versionFindings(facts: readonly ServerFacts[]): readonly Finding[] {
   const versions = [...new Set(facts.map((one) => one.versionNum))];
   if (versions.length < 2) return [];
@@ -151,7 +111,8 @@ function streamingFindings(cluster: ClusterLook, facts: readonly ServerFacts[]):
           rows.length === 0
             ? `does not stream from ${master.name} under its name`
             : `is connected to ${master.name} but does not stream yet (${rows[0]?.state ?? 'state hidden'})`,
-          `on ${voter.name}: see its log, and primary_conninfo with application_name=${voter.name}`,
+          replayObstacles(cluster).find(({ node }) => node === voter.name)?.mend ??
+            `on ${voter.name}: see its log, and primary_conninfo with application_name=${voter.name}`,
         ),
       );
   }

@@ -1,11 +1,34 @@
 /** Whether an election now would succeed. Pure. */
 import type { ClusterLook } from '../cluster-look.js';
-import { forecastOf } from '../forecast.js';
+import { type Forecast, forecastOf } from '../forecast.js';
+import type { Obstacle } from '../obstacles.js';
 import { about, type Finding } from './finding.js';
 
 /** Nothing good is promised of a node about which something bad was found before. */
 export function forecastFindings(cluster: ClusterLook, found: readonly Finding[]): readonly Finding[] {
-  const { blocked_by: blockedBy, would_promote: next, master, way_out: wayOut } = forecastOf(cluster);
+  const forecast = forecastOf(cluster);
+  const obstacles = obstacleFindings(forecast);
+  return [...obstacles, ...verdictFindings(forecast, [...found, ...obstacles])];
+}
+
+const topics: Readonly<Record<Obstacle['cause'], string>> = {
+  'apply-delay': 'recovery_min_apply_delay',
+  'recovery-conflict': 'replay',
+  'replay-paused': 'replay',
+  'vote-lock': 'votes',
+};
+
+/** check-standby.ts reports paused replay, also of a server that is not registered. */
+function obstacleFindings({ obstacles }: Forecast): readonly Finding[] {
+  return obstacles
+    .filter(({ cause }) => cause !== 'replay-paused')
+    .map(({ blocks, node, cause, text, mend }) =>
+      about(blocks || cause === 'vote-lock' ? 'problem' : 'warning', node, topics[cause], text, mend),
+    );
+}
+
+function verdictFindings(forecast: Forecast, found: readonly Finding[]): readonly Finding[] {
+  const { blocked_by: blockedBy, would_promote: next, master, way_out: wayOut } = forecast;
   if (blockedBy.length > 0) {
     const text = `a failover now would be blocked: ${blockedBy.join('; ')}`;
     return [about('problem', null, 'failover', text, wayOut ?? 'pgkeeper explain says more')];

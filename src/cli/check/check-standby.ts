@@ -1,5 +1,6 @@
 /** Prerequisites of a server as a standby, and of the connections that workers keep to it. Pure: facts in, findings out. */
 
+import { endApplyDelay } from '../obstacles.js';
 import type { ServerContext } from './check-facts.js';
 import { type ServerFacts, settingOf } from './check-facts.js';
 import { type Finding, finding } from './finding.js';
@@ -30,19 +31,20 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
         'problem',
         facts,
         'replay',
-        'replay is paused: a promotion would have to wait for it',
+        'replay is paused: an election has to resume it, and to wait until all WAL is replayed',
         'SELECT pg_wal_replay_resume(); but where a limit such as max_connections is lower here than on the master raise that and restart: PostgreSQL would shut down',
       ),
     );
   const delay = settingOf(facts, 'recovery_min_apply_delay');
-  if (delay !== '0' && delay !== '')
+  // For a registered node, check-forecast.ts judges whether an election needs it.
+  if (delay !== '0' && delay !== '' && !context.registered)
     found.push(
       finding(
         'problem',
         facts,
         'recovery_min_apply_delay',
         `recovery_min_apply_delay is ${delay}: when the master fails, this node follows the next one only after that time, and commits may wait for it so long`,
-        'ALTER SYSTEM RESET recovery_min_apply_delay; SELECT pg_reload_conf(); or let it be no node (pgkeeper del-node), and add a witness in its place',
+        `${endApplyDelay} or do not register this standby as a node`,
       ),
     );
   const timeline = settingOf(facts, 'recovery_target_timeline');

@@ -1,0 +1,65 @@
+/** The limits in which a standby must match its master, now and after pending restarts. Pure. */
+import type { ServerFacts } from './check-facts.js';
+import { about, type Finding } from './finding.js';
+
+/** A standby does not start, or stops replaying, with less than its master has. */
+export const limits = [
+  'max_connections',
+  'max_worker_processes',
+  'max_wal_senders',
+  'max_prepared_transactions',
+  'max_locks_per_transaction',
+] as const;
+
+export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[] {
+  const master = facts.find((one) => !one.inRecovery);
+  if (master === undefined) return [];
+  const found = facts
+    .filter((one) => one.inRecovery)
+    .flatMap((standby) => limits.flatMap((name) => limitFinding(name, master, standby) ?? []));
+  return found.length > 0 || facts.length < 2
+    ? found
+    : [about('ok', null, 'limits', 'every standby has the limits of the master')];
+}
+
+function valuesOf({ settings }: ServerFacts, name: string): { readonly now: number; readonly next: number } {
+  const setting = settings[name];
+  const [now, next] = [Number(setting?.value), Number((setting as { afterRestart?: string })?.afterRestart)];
+  return { now, next: Number.isNaN(next) ? now : next };
+}
+
+function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): Finding | null {
+  const [ours, theirs] = [valuesOf(master, name), valuesOf(standby, name)];
+  const wanted = Math.max(ours.now, ours.next);
+  const raise =
+    theirs.next >= wanted
+      ? `restart ${standby.name}, whose files have ${name} = ${theirs.next} already`
+      : `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted}; then restart it`;
+  const values = `${name} is ${theirs.now} here and ${ours.now} on ${master.name}`;
+  const rule = 'a standby must have at least as much as its master';
+  if (theirs.now < ours.now) return about('problem', standby.name, name, `${values}: ${rule}`, raise);
+  if (theirs.now < ours.next) {
+    const text = `${name} is ${theirs.now} here and becomes ${ours.next} on ${master.name} at its next restart: ${rule}`;
+    return about('warning', standby.name, name, text, `before ${master.name} is restarted, ${raise}`);
+  }
+  if (theirs.next < wanted) {
+    const text = `${name} becomes ${theirs.next} here at the next restart, and ${master.name} needs ${wanted}: ${rule}`;
+    return about(
+      'warning',
+      standby.name,
+      name,
+      text,
+      `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted};`,
+    );
+  }
+  if (!(theirs.now > ours.now)) return null;
+  return about(
+    'warning',
+    standby.name,
+    name,
+    `${values}: after a failover to ${standby.name}, ${master.name} could not come back as its standby`,
+    ours.next >= theirs.now
+      ? `restart ${master.name}, whose files have ${name} = ${ours.next} already`
+      : `on ${master.name}: ALTER SYSTEM SET ${name} = ${theirs.now}; then restart it, the standbys first`,
+  );
+}
