@@ -1,6 +1,7 @@
 /** What a worker asks a server beside the regular look: an operator's word, the wish for synchronous standbys, WAL that a standby needs. */
 import type { Answer } from '../core/events.js';
 import { formatLsn, type Lsn } from '../core/lsn.js';
+import { configuredStandbyNamesSql } from './file-settings.js';
 import { isOperatorsLock, operatorLock, operatorLockClass } from './operator-lock.js';
 import type { SessionContext } from './session-context.js';
 
@@ -35,8 +36,7 @@ export async function findWal(session: SessionContext, from: Lsn): Promise<Answe
 export async function readWish(session: SessionContext): Promise<Answer> {
   const { rows } = await session.client.query<{ file: string | null; readable: boolean; effective: string }>(`
     with f as materialized (select * from pg_file_settings)
-    select (select setting from f where name = 'synchronous_standby_names'
-        and sourcefile not like '%postgresql.auto.conf' order by seqno desc limit 1) as file,
+    select (${configuredStandbyNamesSql('f')}) as file,
       exists (select from f where applied) or not exists (select from f) as readable,
       current_setting('synchronous_standby_names') as effective`);
   const { file = null, readable = true, effective = '' } = rows[0] ?? {};

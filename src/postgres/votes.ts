@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Command } from '../core/effects.js';
 import type { Answer } from '../core/events.js';
 import { activitySql } from './activity.js';
+import { fileSettingNameSql } from './file-settings.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { witnessSessionPrefix } from './witness.js';
 
@@ -111,7 +112,7 @@ async function isInForce({ client }: SessionContext): Promise<boolean> {
   const stored = await client
     .query<{ differs: boolean | null }>(
       `select current_setting('primary_conninfo') <> (select setting from pg_file_settings
-        where name = 'primary_conninfo' order by seqno desc limit 1)
+        where ${fileSettingNameSql} = 'primary_conninfo' order by seqno desc limit 1)
         and exists (select from pg_file_settings where applied) as differs`,
     )
     .catch((error: unknown) => {

@@ -2,12 +2,14 @@
  * The grammar of postgresql.conf: `name = value` lines, quotes, comments, include directives. Used for the file given
  * with --config and, while a server is down, for the server's own files. Says what stands there; what it means is not here.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
+import { bytesOfText, textOfBytes } from './raw-text.js';
 
 export interface FileEntry {
   /** Lower case. */
   readonly name: string;
+  /** Bytes that are not UTF-8 are kept as raw-text.ts describes. */
   readonly value: string;
   readonly path: string;
   readonly line: number;
@@ -24,28 +26,38 @@ interface Line {
   readonly value: string;
 }
 
+/**
+ * Matches a line with one character for each byte, as PostgreSQL's lexer sees it. Unlike that lexer it takes
+ * any value without blanks unquoted, such as a path or 1.5s.
+ */
 const linePattern =
-  /^\s*([A-Za-z_][\w$]*(?:\.[A-Za-z_][\w$]*)*)\s*(?:=\s*|\s+|(?='))('(?:[^'\\]|''|\\.)*'|[^\s'#]+)\s*(?:#.*)?$/s;
+  /^[ \t\r]*([A-Za-z_\x80-\xff][\w$.\x80-\xff]*)(?:[ \t\r]*=[ \t\r]*|[ \t\r]+|(?=['+]))('(?:[^'\\]|''|\\.)*'|[^ \t\r'#=][^ \t\r'#]*)[ \t\r]*(?:#.*)?$/s;
 
 const escapes: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' };
 
+/** An octal escape is one byte. The value ends at a zero byte, as a string in C does. */
 function unquote(value: string): string {
   if (!value.startsWith("'")) return value;
-  return value
+  const [bytes = ''] = value
     .slice(1, -1)
     .replace(/''|\\([0-7]{1,3})|\\(.)/gs, (_, octal: string | undefined, char: string | undefined) => {
-      if (octal !== undefined) return String.fromCharCode(Number.parseInt(octal, 8));
+      if (octal !== undefined) return String.fromCharCode(Number.parseInt(octal, 8) % 256);
       return char === undefined ? "'" : (escapes[char] ?? char);
-    });
+    })
+    .split('\0');
+  return bytes;
 }
 
 /** One line; null for an empty one, undefined for one that cannot be read. */
 export function parseLine(line: string): Line | null | undefined {
   if (/^\s*(#.*)?$/s.test(line)) return null;
-  const match = linePattern.exec(line);
-  const [, name, value] = match ?? [];
+  const [, name, value] = linePattern.exec(bytesOfText(line).toString('latin1')) ?? [];
   if (name === undefined || value === undefined) return undefined;
-  return { name: name.toLowerCase(), value: unquote(value) };
+  const decoded = (bytes: string) => textOfBytes(Buffer.from(bytes, 'latin1'));
+  return {
+    name: decoded(name.replace(/[A-Z]/g, (letter) => letter.toLowerCase())),
+    value: decoded(unquote(value)),
+  };
 }
 
 /** As deep as PostgreSQL itself goes. */
@@ -65,17 +77,18 @@ export function readConfigurationFile(path: string): FileContents {
     }
     let text: string;
     try {
-      text = readFileSync(file, 'utf8');
+      text = textOfBytes(readFileSync(bytesOfText(file))).replace(/^\ufeff/, '');
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code ?? String(error);
-      if (!(mayBeMissing && code === 'ENOENT')) problems.push(`cannot read ${file}: ${reasonOf(code)}`);
+      if (!(mayBeMissing && ['ENOENT', 'ENOTDIR'].includes(code)))
+        problems.push(`cannot read ${file}: ${reasonOf(code)}`);
       return;
     }
     for (const [index, raw] of text.split('\n').entries()) take(file, index + 1, raw, depth);
   }
 
   function take(file: string, line: number, raw: string, depth: number): void {
-    const found = parseLine(raw.replace(/\r$/, ''));
+    const found = parseLine(raw);
     if (found === null) return;
     if (found === undefined) {
       problems.push(`${file} line ${line}: not of the form name = value`);
@@ -90,8 +103,13 @@ export function readConfigurationFile(path: string): FileContents {
 
   function readFolder(folder: string, depth: number): void {
     try {
-      const names = readdirSync(folder).filter((name) => name.endsWith('.conf') && !name.startsWith('.'));
-      for (const name of names.sort()) read(join(folder, name), depth + 1, false);
+      const files = readdirSync(bytesOfText(folder), 'buffer')
+        .sort(Buffer.compare)
+        .map(textOfBytes)
+        .filter((name) => name.endsWith('.conf') && !name.startsWith('.'))
+        .map((name) => join(folder, name))
+        .filter((file) => statSync(bytesOfText(file), { throwIfNoEntry: false })?.isDirectory() !== true);
+      for (const file of files) read(file, depth + 1, false);
     } catch (error) {
       problems.push(
         `cannot read the folder ${folder}: ${reasonOf((error as NodeJS.ErrnoException).code ?? String(error))}`,

@@ -2,8 +2,9 @@
  * Judges the collected settings: every value by itself, then the relations between them. All problems at once, each with
  * the value, where it came from and what would be accepted. Pure: no file and no server is looked at.
  */
-import { parseConninfo } from '../core/conninfo.js';
+import { conninfoProblem, parseConninfo } from '../core/conninfo.js';
 import { formatDuration, parseDuration } from '../core/duration.js';
+import { parseBoolean, parseInteger, parseSize } from '../core/setting-values.js';
 import { holdNames } from '../core/types.js';
 import { parseConsoles } from './pgbouncer.js';
 import { type LogLevel, logLevels, type SettingName, type Settings } from './settings.js';
@@ -26,15 +27,6 @@ const shortestPauseMs = 100;
 const longestPauseMs = 60_000;
 /** 100 years: no timer counts it. */
 const longestRetentionMs = 36_500 * 86_400_000;
-/** PostgreSQL's units. */
-const unitBytes: Readonly<Record<string, number>> = {
-  '': 1,
-  B: 1,
-  kB: 1024,
-  MB: 1024 ** 2,
-  GB: 1024 ** 3,
-  TB: 1024 ** 4,
-};
 
 class Reader {
   readonly problems: string[] = [];
@@ -70,28 +62,24 @@ class Reader {
   }
 
   integer(name: SettingName, least: number, most: number): number {
-    const text = this.text(name).trim();
-    const value = Number(text);
-    if (/^-?\d+$/.test(text) && value >= least && value <= most) return value;
+    const value = parseInteger(this.text(name));
+    if (value !== null && value >= least && value <= most) return value;
     this.refuse(name, `must be a whole number from ${least} to ${most}`);
     return Number.NaN;
   }
 
   /** Bytes. */
   size(name: SettingName): number {
-    const [, number = '', unit = ''] = /^\s*(\d+)\s*([A-Za-z]*)\s*$/.exec(this.text(name)) ?? [];
-    const factor = Object.hasOwn(unitBytes, unit) ? unitBytes[unit] : undefined;
-    if (number !== '' && factor !== undefined) return Number(number) * factor;
+    const bytes = parseSize(this.text(name));
+    if (bytes !== null) return bytes;
     this.refuse(name, 'is not a size; write it as in 512MB or 1GB');
     return Number.NaN;
   }
 
-  /** PostgreSQL's spellings. */
   boolean(name: SettingName): boolean {
-    const text = this.text(name).trim().toLowerCase();
-    if (['on', 'true', 'yes', '1', 't', 'y'].includes(text)) return true;
-    if (!['off', 'false', 'no', '0', 'f', 'n'].includes(text)) this.refuse(name, 'must be on or off');
-    return false;
+    const value = parseBoolean(this.text(name));
+    if (value === null) this.refuse(name, 'must be on or off');
+    return value ?? false;
   }
 
   choice<const T extends string>(name: SettingName, choices: readonly T[]): T | undefined {
@@ -129,7 +117,8 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
   const conninfo = given.get('conninfo')?.text ?? found.ownConninfo;
   const parsed = parseConninfo(conninfo);
   // The string itself is not repeated: it may hold a password.
-  if (parsed.kind === 'problem') read.problems.push(`the connection to the own server: ${parsed.message}`);
+  if (parsed.kind === 'problem')
+    read.problems.push(`the connection to the own server: ${conninfoProblem(conninfo, parsed.message)}`);
   const settings: Settings = {
     nodeName,
     keepaliveTimeMs,

@@ -4,8 +4,8 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { classifyFailure, type Failure, speaksProtocol } from '../postgres/failure.js';
-import { readConfigurationFile } from '../process/configuration-file.js';
+import { classifyFailure, type Failure, isSilence } from '../postgres/failure.js';
+import { type FileEntry, readConfigurationFile } from '../process/configuration-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import {
   conninfoOfServer,
@@ -16,6 +16,7 @@ import {
 } from '../process/data-directory.js';
 import { workerRuns } from '../process/single-worker.js';
 import { judge } from './check.js';
+import { misspeltLines, misspeltVariables } from './misspellings.js';
 import { readServerSettings } from './server-source.js';
 import type { SettingName, Settings } from './settings.js';
 import {
@@ -93,7 +94,7 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
     settings: problems.length === 0 ? judged.settings : null,
     values: judged.values,
     problems: [...problems, ...judged.problems],
-    notes: server.contents.unknown,
+    notes: [...file.notes, ...server.contents.unknown, ...misspeltVariables(request.env)],
     server: server.part,
     ownConninfo,
     dataDirectory,
@@ -123,13 +124,14 @@ function realPath(path: string): string {
 }
 
 interface FileLayer extends SourceContents {
+  readonly notes: readonly string[];
   readonly problems: readonly string[];
 }
 
 function configLayer(path: string | null): FileLayer {
-  if (path === null) return { entries: [], unknown: [], problems: [] };
+  if (path === null) return { entries: [], unknown: [], notes: [], problems: [] };
   const { entries, problems } = readConfigurationFile(path);
-  return { ...entriesOfFile(entries, 'file'), problems };
+  return { ...entriesOfFile(entries, 'file'), notes: misspeltLines(entries), problems };
 }
 
 function directoryOf(path: string | undefined): DataDirectory | string | null {
@@ -148,6 +150,11 @@ interface ServerLayer {
   readonly part: ServerPart;
 }
 
+function serverContents(lines: readonly FileEntry[]): SourceContents {
+  const { entries, unknown } = entriesOfFile(lines, 'server');
+  return { entries, unknown: [...unknown, ...misspeltLines(lines)] };
+}
+
 async function serverLayer(
   conninfo: string,
   directory: DataDirectory | null,
@@ -155,7 +162,7 @@ async function serverLayer(
 ): Promise<ServerLayer> {
   try {
     const { lines, session, dataDirectory } = await readServerSettings(conninfo, request.deadlineMs);
-    const { entries: ofFiles, unknown } = entriesOfFile(lines, 'server');
+    const { entries: ofFiles, unknown } = serverContents(lines);
     const entries = [...ofFiles, ...session];
     const part = { kind: 'asked', heard: { entries, dataDirectory } } as const;
     return { contents: { entries, unknown }, dataDirectory, part };
@@ -166,7 +173,7 @@ async function serverLayer(
       const contents = { entries: heard.entries, unknown: [] };
       return { contents, dataDirectory: heard.dataDirectory, part: { kind: 'none', failure } };
     }
-    const { entries, unknown } = entriesOfFile(directory.contents.entries, 'server');
+    const { entries, unknown } = serverContents(directory.contents.entries);
     // Files that cannot be read say nothing, and none says what the server was started with.
     const isWhole = directory.contents.problems.length === 0;
     const kept = heard.entries.filter(({ source }) => !isWhole || source.kind === 'session');
@@ -183,5 +190,5 @@ export function isLockedOut(server: ServerPart): boolean {
   if (server.kind === 'asked') return false;
   const { kind } = server.failure;
   const passing = kind === 'starting-up' || kind === 'shutting-down' || kind === 'too-many-connections';
-  return speaksProtocol(kind) && !passing;
+  return !isSilence(kind) && !passing;
 }

@@ -4,7 +4,9 @@
  */
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
+import { fileSettingNameSql } from '../postgres/file-settings.js';
 import type { FileEntry } from '../process/configuration-file.js';
+import { textOfBytes } from '../process/raw-text.js';
 import { definitions } from './settings.js';
 import type { SettingEntry } from './sources.js';
 
@@ -17,6 +19,9 @@ export interface ServerSettings {
 }
 
 const insufficientPrivilege = '42501';
+
+/** The server keeps the bytes of its files whatever the database's encoding is, so they must not be converted. */
+const bytesSql = (text: string): string => `decode(replace(${text}, chr(92), repeat(chr(92), 2)), 'escape')`;
 
 export async function readServerSettings(conninfo: string, deadlineMs: number): Promise<ServerSettings> {
   return withClient(
@@ -36,34 +41,43 @@ export async function settingsOf(client: pg.Client, deadlineMs: number): Promise
   const names = definitions.flatMap(({ name, aliases }) => [name, ...(aliases ?? [])]);
   const { rows } = await queryWithDeadline(
     client,
-    `select n.name, current_setting('pg_keeper.' || n.name, true) as text,
+    `select n.name, ${bytesSql("current_setting('pg_keeper.' || n.name, true)")} as bytes,
        case when pg_has_role('pg_read_all_settings', 'usage') then current_setting('data_directory', true) end as data_directory
      from unnest($1::text[]) as n(name)`,
     [names],
     deadlineMs,
   );
   const inFiles = new Set(lines.map((line) => line.name));
-  const session = (rows as readonly { name: string; text: string | null }[]).flatMap(({ name, text }) => {
+  const session = (rows as readonly { name: string; bytes: Buffer | null }[]).flatMap(({ name, bytes }) => {
+    const text = bytes === null ? '' : textOfBytes(bytes);
     const definition = definitions.find((one) => one.name === name || one.aliases?.includes(name));
-    if (text === null || text === '' || definition === undefined || inFiles.has(`pg_keeper.${name}`))
-      return [];
+    if (text === '' || definition === undefined || inFiles.has(`pg_keeper.${name}`)) return [];
     return [{ name: definition.name, text, source: { kind: 'session' as const } }];
   });
   const dataDirectory = (rows[0] as { data_directory?: string | null } | undefined)?.data_directory ?? null;
   return { lines, session, dataDirectory };
 }
 
-/** pg_file_settings, because such names are not in pg_settings. A role without the right to it sees the session's values. */
+/**
+ * Every line whose name has a prefix, so that a misspelt prefix is found too. pg_settings does not have such
+ * names. A role without the right to read pg_file_settings sees only the session's values.
+ */
 async function linesOf(client: pg.Client, deadlineMs: number): Promise<readonly FileEntry[]> {
   try {
     const { rows } = await queryWithDeadline(
       client,
-      `select lower(name) as name, coalesce(setting, '') as value, sourcefile as path, sourceline as line
-       from pg_file_settings where name ilike 'pg\\_keeper.%' order by seqno`,
+      `select ${bytesSql(fileSettingNameSql)} as name, ${bytesSql("coalesce(setting, '')")} as value,
+         ${bytesSql('sourcefile')} as path, sourceline as line
+       from pg_file_settings where name like '%.%' order by seqno`,
       [],
       deadlineMs,
     );
-    return rows as readonly FileEntry[];
+    return (rows as readonly { name: Buffer; value: Buffer; path: Buffer; line: number }[]).map((row) => ({
+      name: textOfBytes(row.name),
+      value: textOfBytes(row.value),
+      path: textOfBytes(row.path),
+      line: row.line,
+    }));
   } catch (error) {
     if ((error as { readonly code?: unknown }).code === insufficientPrivilege) return [];
     throw error;

@@ -3,6 +3,7 @@
  * judges a value.
  */
 import type { FileEntry } from '../process/configuration-file.js';
+import { inFile, suggestion } from './misspellings.js';
 import { type Definition, definitionOf, definitions, environmentName, type SettingName } from './settings.js';
 
 export type Source =
@@ -45,7 +46,7 @@ export function describeSource(source: Source): string {
 }
 
 /** What the keeper itself keeps under the same prefix in the server's files. */
-const ownMarks: ReadonlySet<string> = new Set(['fenced', 'asked_conninfo', 'asked_query']);
+const ownMarks: ReadonlySet<string> = new Set(['fenced', 'diverged', 'asked_conninfo', 'asked_query']);
 
 /** Lines `pg_keeper.x = 'v'` of a file. All else in it belongs to the server, but a bare name of ours is a slip. */
 export function entriesOfFile(lines: readonly FileEntry[], kind: 'file' | 'server'): SourceContents {
@@ -57,7 +58,9 @@ export function entriesOfFile(lines: readonly FileEntry[], kind: 'file' | 'serve
     if (prefixed && definition !== undefined)
       entries.push({ name: definition.name, text: value, source: { kind, path, line } });
     else if (prefixed && !ownMarks.has(name.slice('pg_keeper.'.length)))
-      unknown.push(`${path} line ${line}: there is no setting ${name}${suggestion(name)}`);
+      unknown.push(
+        `${path} line ${line}: there is no setting ${name}${suggestion(name.slice('pg_keeper.'.length), inFile)}`,
+      );
     else if (kind === 'file' && isOnlyOurs(definition, name))
       unknown.push(`${path} line ${line}: write pg_keeper.${name} instead of ${name}`);
   }
@@ -69,30 +72,7 @@ function isOnlyOurs(definition: Definition | undefined, name: string): boolean {
   return definition !== undefined && name !== 'data_directory';
 }
 
-/** Nearest known name, when it is near. */
-function suggestion(name: string): string {
-  const bare = name.slice('pg_keeper.'.length);
-  const near = definitions
-    .map((definition) => ({ name: definition.name, distance: distance(bare, definition.name) }))
-    .sort((a, b) => a.distance - b.distance)[0];
-  return near !== undefined && near.distance <= 3 ? `; do you mean pg_keeper.${near.name}?` : '';
-}
-
-/** Levenshtein. */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const replace = (row[j - 1] ?? 0) + (a.charAt(i - 1) === b.charAt(j - 1) ? 0 : 1);
-      next.push(Math.min(replace, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
-}
-
-/** PGKEEPER_KEEPALIVE_TIME and its kind. Other PGKEEPER_ variables belong to hooks and tests. */
+/** PGKEEPER_KEEPALIVE_TIME and its kind. misspellings.ts reports the other variables. */
 export function entriesOfEnvironment(env: NodeJS.ProcessEnv): readonly SettingEntry[] {
   return definitions.flatMap(({ name, aliases }) =>
     [name, ...(aliases ?? [])].flatMap((spelling) => {

@@ -36,7 +36,7 @@ test('what is no duration is refused with its text and what would do', () => {
   assert.match(String(ms('5S')), /unknown unit "S"/, 'PostgreSQL compares units exactly');
   assert.match(String(ms('5m')), /unknown unit "m"/);
   assert.match(String(ms('-5s')), /negative/);
-  assert.match(String(ms('1e3s')), /not a duration|unknown unit/);
+  assert.match(String(ms('1e999s')), /too long/);
   assert.match(String(ms('100d')), /too long/);
   assert.match(String(ms('5constructor')), /unknown unit/, "an object's own words are no units");
 });

@@ -110,7 +110,7 @@ test('a T too short for any lease is refused even where lease_ttl was left alone
 test('all problems are told at once, each with value and source', () => {
   const problems = problemsOf({
     keepalive_time: 'soon',
-    keepalive_count: '1.5',
+    keepalive_count: '3s',
     quorum: 'most',
     fast_failover: 'perhaps',
     priority: '-1',

@@ -15,56 +15,55 @@ export type ParsedStandbyNames =
   | { readonly kind: 'problem'; readonly message: string };
 
 interface Token {
-  readonly kind: 'name' | 'quoted' | 'number' | 'symbol';
+  /** FIRST and ANY are keywords wherever they stand without quotes. */
+  readonly kind: 'name' | 'number' | 'first' | 'any' | '(' | ')' | ',';
   readonly text: string;
 }
 
 function tokensOf(text: string): readonly Token[] | string {
-  const pattern = /\s*(?:"((?:[^"]|"")*)"|([A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*)|(\d+)|([(),*]))/uy;
+  const pattern =
+    /[ \t\n\r\f\v]+|"((?:[^"]|"")*)"|([A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*|\*)|(\d+)|[(),]/y;
   const tokens: Token[] = [];
-  while (pattern.lastIndex < text.trimEnd().length) {
+  while (pattern.lastIndex < text.length) {
     const at = pattern.lastIndex;
     const match = pattern.exec(text);
     if (match === null) return `syntax error at "${text.slice(at).trim()}"`;
-    const [, quoted, name, number, symbol] = match;
-    if (quoted !== undefined) tokens.push({ kind: 'quoted', text: quoted.replaceAll('""', '"') });
-    else if (name !== undefined) tokens.push({ kind: 'name', text: name });
+    const [all, quoted, word, number] = match;
+    const fixed = (['first', 'any', '(', ')', ','] as const).find((kind) => isSameName(kind, all));
+    if (fixed !== undefined) tokens.push({ kind: fixed, text: all });
+    else if (quoted !== undefined) tokens.push({ kind: 'name', text: quoted.replaceAll('""', '"') });
+    else if (word !== undefined) tokens.push({ kind: 'name', text: word });
     else if (number !== undefined) tokens.push({ kind: 'number', text: number });
-    else tokens.push({ kind: 'symbol', text: symbol ?? '' });
   }
   return tokens;
 }
 
 export function parseStandbyNames(text: string): ParsedStandbyNames {
+  if (text === '') return { kind: 'parsed', value: { method: 'priority', needed: 0, names: [] } };
   const tokens = tokensOf(text);
   if (typeof tokens === 'string') return { kind: 'problem', message: tokens };
-  if (tokens.length === 0) return { kind: 'parsed', value: { method: 'priority', needed: 0, names: [] } };
-  let at = 0;
-  let method: StandbyNames['method'] = 'priority';
-  const word = tokens[0]?.kind === 'name' && tokens[1]?.kind === 'number' ? tokens[0].text.toLowerCase() : '';
-  if (word === 'first' || word === 'any') {
-    method = word === 'any' ? 'quorum' : 'priority';
-    at = 1;
-  }
-  const counted = tokens[at]?.kind === 'number' && tokens[at + 1]?.text === '(';
+  const method = tokens[0]?.kind === 'any' ? 'quorum' : 'priority';
+  let at = method === 'quorum' || tokens[0]?.kind === 'first' ? 1 : 0;
+  const counted = tokens[at]?.kind === 'number' && tokens[at + 1]?.kind === '(';
+  if (at === 1 && !counted)
+    return { kind: 'problem', message: `${tokens[0]?.text} must be followed by a number and "("` };
   const needed = counted ? Number(tokens[at]?.text) : 1;
   if (counted) at += 2;
   const names: string[] = [];
   for (;;) {
     const token = tokens[at++];
     // A bare number is a name too, as in "1, 2".
-    if (token === undefined || (token.kind === 'symbol' && token.text !== '*')) {
+    if (token?.kind !== 'name' && token?.kind !== 'number') {
       return {
         kind: 'problem',
         message: `a standby name is missing${token === undefined ? ' at the end' : ` before "${token.text}"`}`,
       };
     }
     names.push(token.text);
-    const next = tokens[at];
-    if (next?.kind === 'symbol' && next.text === ',') at++;
-    else break;
+    if (tokens[at]?.kind !== ',') break;
+    at++;
   }
-  if (counted && tokens[at++]?.text !== ')') return { kind: 'problem', message: '")" is missing' };
+  if (counted && tokens[at++]?.kind !== ')') return { kind: 'problem', message: '")" is missing' };
   if (at < tokens.length) return { kind: 'problem', message: `syntax error at "${tokens[at]?.text ?? ''}"` };
   if (needed < 1)
     return {

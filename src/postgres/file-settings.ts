@@ -1,0 +1,9 @@
+/** SQL for pg_file_settings, which shows each parameter name in the letter case in which it was typed. */
+
+/** The name as PostgreSQL compares it. The database's collation could map I to a dotless i. */
+export const fileSettingNameSql = 'lower(name collate "C")';
+
+/** Selects synchronous_standby_names from the operator's files. The worker's override is in postgresql.auto.conf. */
+export const configuredStandbyNamesSql = (view: string): string => `select setting from ${view}
+  where ${fileSettingNameSql} = 'synchronous_standby_names' and sourcefile not like '%/postgresql.auto.conf'
+  order by seqno desc limit 1`;

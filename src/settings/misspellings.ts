@@ -1,0 +1,57 @@
+/**
+ * Finds lines and environment variables that look like a setting of pgkeeper but have no effect. PostgreSQL
+ * accepts any name with a dot, and the shell any variable, so nothing else would report them.
+ */
+import type { FileEntry } from '../process/configuration-file.js';
+import { definitionOf, definitions, environmentName } from './settings.js';
+
+export const inFile = (name: string): string => `pg_keeper.${name}`;
+
+/** Lines with another prefix than `pg_keeper.`, such as pgkeeper.quorum or PGKEEPER_QUORUM. */
+export function misspeltLines(lines: readonly FileEntry[]): readonly string[] {
+  return lines.flatMap(({ name, path, line }) => {
+    const bare = name.startsWith(inFile('')) ? null : withoutPrefix(name);
+    return bare === null ? [] : [`${path} line ${line}: ${name} is ignored${suggestion(bare, inFile)}`];
+  });
+}
+
+/** A hook that runs pgkeeper passes these on. The last three belong to debugging and to the test suite. */
+const otherVariables = /^PGKEEPER_(?:EVENT|NODE|(?:OLD|NEW)_MASTER|HOST|PORT|EPOCH|DEBUG|TEST_.*|FAULT.*)$/;
+
+export function misspeltVariables(env: NodeJS.ProcessEnv): readonly string[] {
+  return Object.keys(env).flatMap((variable) => {
+    const bare = withoutPrefix(variable.toLowerCase());
+    if (bare === null || otherVariables.test(variable)) return [];
+    if (definitionOf(bare) !== undefined && variable === environmentName(bare)) return [];
+    return [`the environment variable ${variable} is ignored${suggestion(bare, environmentName)}`];
+  });
+}
+
+/** What follows the product's name, or a name within two typing errors of it. Null for any other name. */
+function withoutPrefix(name: string): string | null {
+  const [, prefix = '', bare = ''] = /^((?:pg[_.-])?[^_.]+)[_.](.+)$/.exec(name) ?? [];
+  const errors = distance(prefix.replace(/[_.-]/, ''), 'pgkeeper');
+  return errors === 0 || (errors <= 2 && definitionOf(bare) !== undefined) ? bare : null;
+}
+
+/** Ends a message with the nearest setting, spelt by `spell`, if one is near. */
+export function suggestion(bare: string, spell: (name: string) => string): string {
+  const [near] = definitions
+    .map(({ name }) => ({ name, distance: distance(bare, name) }))
+    .sort((a, b) => a.distance - b.distance);
+  return near !== undefined && near.distance <= 3 ? `; do you mean ${spell(near.name)}?` : '';
+}
+
+/** Levenshtein. */
+function distance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
+  for (let i = 1; i <= a.length; i++) {
+    const next = [i];
+    for (let j = 1; j <= b.length; j++) {
+      const replace = (row[j - 1] ?? 0) + (a.charAt(i - 1) === b.charAt(j - 1) ? 0 : 1);
+      next.push(Math.min(replace, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
+    }
+    row = next;
+  }
+  return row[b.length] ?? 0;
+}
