@@ -1,5 +1,6 @@
 /** Questions asked on fresh connections: what a peer sees, and whether the own server still takes new sessions. */
 
+import type pg from 'pg';
 import type { Emit, Probe } from '../ports.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
 import { classifyFailure, speaksProtocol } from './failure.js';
@@ -41,14 +42,32 @@ async function ask(viaConninfo: string, target: string, deadlineMs: number): Pro
   });
   try {
     const leftMs = Math.max(1, Math.round(until - performance.now()));
-    const result = await queryWithDeadline(
-      client,
-      'select pgkeeper.indirect_polling($1, $2) as sees',
-      [target, leftMs],
-      leftMs,
-    );
-    return (result.rows[0] as { sees?: unknown } | undefined)?.sees === true;
+    return await pollThrough(client, target, leftMs, leftMs);
   } finally {
     discardClient(client);
   }
+}
+
+/**
+ * Asks the server of `client` whether it reaches `conninfo` within `timeoutMs`. The poll of a silent server
+ * is slow by nature, and PostgreSQL logs a slow statement with its parameters. The conninfo may hold a
+ * password, so a quick statement stores it in the session first.
+ */
+export async function pollThrough(
+  client: pg.Client,
+  conninfo: string,
+  timeoutMs: number,
+  deadlineMs: number,
+): Promise<boolean> {
+  const until = performance.now() + deadlineMs;
+  const store = `select set_config('pg_keeper.asked_conninfo', $1, false) is not null`;
+  await queryWithDeadline(client, store, [conninfo], deadlineMs);
+  const leftMs = Math.max(1, Math.round(until - performance.now()));
+  const { rows } = await queryWithDeadline(
+    client,
+    `select pgkeeper.indirect_polling(current_setting('pg_keeper.asked_conninfo'), $1) as sees`,
+    [Math.min(timeoutMs, leftMs)],
+    leftMs,
+  );
+  return (rows[0] as { sees?: unknown } | undefined)?.sees === true;
 }

@@ -8,6 +8,7 @@ import { parseLsn } from '../core/lsn.js';
 import type { Observation, WorkerTrace } from '../core/types.js';
 import { type RegistryJson, registryOf, workersSql } from './observation.js';
 import { CommandError, type SessionContext } from './session-context.js';
+import { isWorkerSql } from './worker-role.js';
 
 /**
  * How workers of one cluster know each other's sessions on a server that many clusters may use. A name that fills the 63
@@ -103,7 +104,7 @@ export const neighboursSql = (withRow: boolean): string => `
 select ${withRow ? '(select count(distinct system_identifier)::int from pgkeeper_witness.kept where system_identifier <> $1)' : '($1::text is null)::int'} as clusters,
   coalesce((select json_agg(json_build_object('name', s.name, 'places', s.places)) from
     (select w.name, count(distinct coalesce(host(a.client_addr), ''))::int as places
-     from pg_stat_activity a, substring(a.application_name from $2) as w(name) where w.name is not null group by w.name) s),
+     from pg_stat_activity a, substring(a.application_name from $2) as w(name) where w.name is not null and ${isWorkerSql} group by w.name) s),
     '[]'::json) as workers,
   nullif(current_setting('pg_keeper.node_name', true), '') as "ownName"`;
 

@@ -3,6 +3,7 @@
  * the environment and --config. The worker shows them as the name of a session that it keeps on its own server, so they go with it.
  */
 import type { CoreSettings } from '../core/types.js';
+import { isWorkerSql } from './worker-role.js';
 
 export type ShownSettings = Pick<
   CoreSettings,
@@ -19,7 +20,7 @@ const pattern = 'pgkeeper T=([0-9.]+)x([0-9]+) lease=([0-9.]+) priority=([0-9]+)
 
 /** The name of that session, null where there is none; the newest, since one that broke may linger. */
 export const shownNameSql = `(select a.application_name from pg_stat_activity a
-    where a.application_name ~ '^${pattern}$' order by a.backend_start desc limit 1)`;
+    where a.application_name ~ '^${pattern}$' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
 export function shownSettingsOf(applicationName: string | null): ShownSettings | null {
   const [, time, count, lease, priority, quorum] =

@@ -2,7 +2,9 @@
 import type pg from 'pg';
 import { messageOf } from '../../core/error-text.js';
 import { openClient, queryWithDeadline, targetOf } from '../../postgres/connect.js';
+import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/file-settings.js';
 import { lostSlot } from '../../postgres/observation.js';
+import { pollThrough } from '../../postgres/probe.js';
 import { type InstalledSchema, installedSchema, judgeSchema } from '../../postgres/schema-version.js';
 import { programVersion } from '../version.js';
 import { missingRightsSql } from './missing-rights.js';
@@ -11,6 +13,8 @@ export interface ServerSetting {
   readonly value: string;
   /** As in pg_settings.source; null = hidden from this role. */
   readonly source: string | null;
+  /** The value after the next restart, where the configuration files have another one than is in force. */
+  readonly afterRestart?: string;
 }
 
 export interface Streaming {
@@ -95,7 +99,12 @@ const settingNames = [
   'recovery_target_timeline',
   'wal_retrieve_retry_interval',
   'allow_alter_system',
+  'session_replication_role',
   'log_statement',
+  'log_min_duration_statement',
+  'log_min_duration_sample',
+  'log_transaction_sample_rate',
+  'auto_explain.log_nested_statements',
   'track_activities',
 ] as const;
 
@@ -124,8 +133,21 @@ select current_setting('server_version') as version, current_setting('server_ver
     - (select count(*)::int from pg_stat_activity where backend_type = 'client backend') as free_connections
 from pg_roles r where r.rolname = current_user`;
 
-const wishSql = `select setting from pg_file_settings where name = 'synchronous_standby_names'
-  and sourcefile not like '%postgresql.auto.conf' order by seqno desc limit 1`;
+const wishSql = configuredStandbyNamesSql('pg_file_settings');
+
+const afterRestartSql = `select s.name, coalesce(f.setting, s.boot_val) as value from pg_settings s
+  left join lateral (select setting from pg_file_settings where ${fileSettingNameSql} = s.name order by seqno desc limit 1) f on true
+  where s.name = any($1) and s.context = 'postmaster' and s.source <> 'command line'
+    and (f.setting is not null or s.source = 'configuration file') and coalesce(f.setting, s.boot_val) <> s.setting`;
+
+/** A superuser or a role with REPLICATION can copy the whole server anyway, and is left out. */
+const conninfoReadersSql = `select r.rolname as name from pg_roles r
+  where not r.rolsuper and not r.rolreplication and r.rolname !~ '^pg_' and exists (
+    select from pg_roles g where pg_has_role(r.oid, g.oid, 'member') and has_schema_privilege(g.oid, 'pgkeeper', 'usage')
+      and (has_column_privilege(g.oid, 'pgkeeper.node_info', 'conninfo', 'select')
+        or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'nodes', 'select')
+        or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'voters', 'select')))
+  order by 1`;
 
 const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || name, ': ', error) as mistake from pg_file_settings
   where error is not null and not exists (select from pg_file_settings where applied) order by seqno limit 1`;
@@ -179,13 +201,18 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   const wish = await ask(wishSql).catch(() => []);
   const mistake = await ask(fileMistakeSql).catch(() => []);
   const clientRules = await ask(clientRulesSql).catch(() => null);
+  const settings = { ...row.settings };
+  for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(() => [])) {
+    const setting = settings[String(name)];
+    if (setting !== undefined) settings[String(name)] = { ...setting, afterRestart: String(value) };
+  }
   return {
     name,
     version: row.version,
     versionNum: row.version_num,
     inRecovery: row.in_recovery,
     database: row.database,
-    settings: row.settings,
+    settings,
     role: row.role,
     superuser: row.superuser,
     replication: row.replication,
@@ -202,6 +229,12 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     freeConnections: row.free_connections,
     clientRules: clientRules?.map(({ rule }) => String(rule)) ?? null,
   };
+}
+
+/** The roles that can read the registered conninfos. Empty if this role may not use the schema. */
+export async function conninfoReaders(client: pg.Client): Promise<readonly string[]> {
+  const result = await queryWithDeadline(client, conninfoReadersSql, [], factsDeadlineMs).catch(() => null);
+  return (result?.rows ?? []).map(({ name }) => String(name));
 }
 
 /** As pgkeeper.receiver_name: values stand without quotes in pg_stat_wal_receiver, a keyword ends each. */
@@ -230,13 +263,7 @@ export async function reachFrom(
   const found: Reach[] = [];
   for (const { name, conninfo } of others) {
     try {
-      const { rows } = await queryWithDeadline(
-        client,
-        'select pgkeeper.indirect_polling($1, $2) as reached',
-        [conninfo, pollMs],
-        pollMs * 3,
-      );
-      const reached = (rows[0] as { reached?: boolean } | undefined)?.reached === true;
+      const reached = await pollThrough(client, conninfo, pollMs, pollMs * 3);
       found.push({ from, to: name, reached, problem: null });
     } catch (error) {
       const problem = messageOf(error);

@@ -11,8 +11,10 @@ import { grantsHint, sqlFailure } from '../sql-failure.js';
 import { programVersion } from '../version.js';
 import { ownWorkerFindings } from './check-agreement.js';
 import { findingsOfCluster } from './check-cluster.js';
+import { conninfoFindings } from './check-conninfos.js';
 import type { ServerContext } from './check-facts.js';
-import { factsOf, openFor, type Reach, reachFrom, type ServerFacts } from './check-facts.js';
+import { conninfoReaders, factsOf, openFor, type Reach, reachFrom, type ServerFacts } from './check-facts.js';
+import { fileFindings } from './check-files.js';
 import { followingFindings } from './check-following.js';
 import { forecastFindings } from './check-forecast.js';
 import { guardFindings } from './check-guard.js';
@@ -60,7 +62,11 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...servers.flatMap((facts) => findingsOfServer(facts, contextOf(facts, session, registered))),
     ...ownFindings(own, servers, contextOf(own, session, registered)),
     ...strangerFindings(settings, registered),
+    ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
+    ...(postmaster === null || settings.dataDirectory === null
+      ? []
+      : await fileFindings(ownName, settings.dataDirectory)),
     ...(await poolFindings(settings, ownName)),
     ...(cluster === null
       ? []
@@ -132,7 +138,7 @@ function settingFindings(settings: LoadedSettings, node: string): readonly Findi
         node,
         topic: 'settings',
         text,
-        mend: 'correct the name, or remove the line',
+        mend: 'correct the name, or remove it',
       }),
     ),
   ];
