@@ -7,9 +7,2464 @@ language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.3.0'::text $$;
 
+create or replace function pgkeeper.setting_quantity(setting text, out amount numeric, out unit text)
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  part text[] := regexp_match(current_setting(setting, true),
+    '^\s*\+?(0[xX][0-9A-Fa-f]{1,15}|(?:[0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:[eE][+-]?[0-9]{1,2})?)\s*([a-z]*)\s*$');
+begin
+  unit := part[2];
+  if part[1] ~ '^0[xX]' then
+    amount := ('x' || lpad(substr(part[1], 3), 16, '0'))::bit(64)::bigint;
+  elsif part[1] ~ '^0[0-7]+$' then
+    amount := (select sum(d.digit::numeric * 8::numeric ^ (d.place - 1))
+               from string_to_table(reverse(part[1]), null) with ordinality as d(digit, place));
+  else
+    amount := part[1]::numeric;
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.setting_ms(setting text, fallback_ms integer) returns integer
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  ms numeric := (select q.amount * case q.unit when 'us' then 0.001 when 'ms' then 1 when 's' then 1000 when '' then 1000
+                                               when 'min' then 60000 when 'h' then 3600000 when 'd' then 86400000 end
+                 from pgkeeper.setting_quantity(setting) q);
+begin
+  return case when ms between 1 and 2147483647 then round(ms)::integer else fallback_ms end;
+end
+$$;
+
+create or replace function pgkeeper.hide_statement() returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  before text := current_setting('log_min_error_statement');
+begin
+  perform set_config('log_min_error_statement', 'panic', true);
+  return before;
+exception when insufficient_privilege then
+  return null;
+end
+$$;
+
+create or replace function pgkeeper.uri_decoded(part text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+begin
+  if part ~ '%(?![0-9A-Fa-f]{2})|%00' then
+    return null;
+  end if;
+  return (select encode(convert(coalesce(string_agg(coalesce(decode(t.piece[1], 'hex'), convert_to(t.piece[2], 'UTF8')), ''
+                                                    order by t.place), ''), 'UTF8', 'UTF8'), 'escape')
+          from regexp_matches(btrim(part), '%(..)|([^%]+)', 'g') with ordinality as t(piece, place));
+exception when character_not_in_repertoire then
+  return null;
+end
+$$;
+
+create or replace function pgkeeper.conninfo_keywords(conninfo text) returns table (keyword text, value text)
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  uri   text[] := regexp_match(conninfo, '^postgres(?:ql)?://(.*)$');
+  rest  text := conninfo;
+  part  text[];
+  login text;
+  item  text;
+  hosts text[] := '{}';
+  ports text[] := '{}';
+begin
+  if uri is null then
+    while rest !~ '^[ \t-\r]*$' loop
+      part := regexp_match(rest, '^([ \t-\r]*([^= \t-\r]*)[ \t-\r]*=[ \t-\r]*)');
+      rest := substr(rest, length(part[1]) + 1);
+      item := substring(rest from case when rest like '''%' then '^''(?:[^''\\]|\\.)*''' else '^(?:[^ \t-\r\\]|\\.?)*' end);
+      return query select part[2], regexp_replace(regexp_replace(item, '^''(.*)''$', '\1'), '\\(.?)', '\1', 'g');
+      rest := substr(rest, length(item) + 1);
+    end loop;
+    return;
+  end if;
+
+  login := coalesce(substring(uri[1] from '^[^@/]*@'), '');
+  part := regexp_match(left(login, -1), '^([^:]*):?(.*)$')
+       || regexp_match(substr(uri[1], length(login) + 1), '^([^/?]*)/?([^?]*)\??(.*)$');
+  foreach item in array string_to_array(part[3], ',') loop
+    uri := regexp_match(item, '^(?:\[([^]]+)\]|([^:[][^:]*|))(?::( *[0-9]* *))?$');
+    if uri is null then
+      return next;
+    end if;
+    hosts := hosts || coalesce(uri[1], uri[2], '');
+    ports := ports || coalesce(uri[3], '');
+  end loop;
+  return query
+    select p.name, pgkeeper.uri_decoded(p.encoded)
+    from (values ('user', part[1]), ('password', part[2]), ('dbname', part[4]),
+                 ('host', array_to_string(hosts, ',')), ('port', array_to_string(ports, ','))) as p(name, encoded)
+    where p.encoded <> '';
+  return query
+    select pgkeeper.uri_decoded(pair[1]), case when cardinality(pair) = 2 then pgkeeper.uri_decoded(pair[2]) end
+    from regexp_split_to_table(regexp_replace(nullif(part[5], ''), '&$', ''), '&') as parameter,
+         string_to_array(parameter, '=') as pair;
+end
+$$;
+
+create or replace function pgkeeper.conninfo_problem(conninfo text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  fixed constant jsonb := '{
+    "channel_binding": "disable|prefer|require", "gssencmode": "disable|prefer|require", "load_balance_hosts": "disable|random",
+    "max_protocol_version": "3\\.0|3\\.2|latest", "min_protocol_version": "3\\.0|3\\.2|latest",
+    "sslcertmode": "disable|allow|require", "sslmode": "disable|allow|prefer|require|verify-ca|verify-full",
+    "sslnegotiation": "postgres|direct", "target_session_attrs": "any|read-write|read-only|primary|standby|prefer-standby"}';
+  integers constant text[] := '{connect_timeout, keepalives, keepalives_count, keepalives_idle, keepalives_interval, tcp_user_timeout}';
+  secrets  constant text[] := '{password, sslpassword, oauth_client_secret, scram_client_key, scram_server_key}';
+  free     constant text[] := '{application_name, client_encoding, dbname, fallback_application_name, gssdelegation, gsslib, host,
+    hostaddr, krbsrvname, oauth_client_id, oauth_issuer, oauth_scope, options, passfile, port, replication, require_auth, requirepeer,
+    service, ssl_max_protocol_version, ssl_min_protocol_version, sslcert, sslcompression, sslcrl, sslcrldir, sslkey,
+    sslkeylogfile, sslrootcert, sslsni, user}';
+  method   constant text := '(password|md5|gss|sspi|scram-sha-256|oauth|none)';
+  is_uri   constant boolean := conninfo ~ '^postgres(ql)?://';
+  -- An unknown keyword may be the rest of a password that lacks its quotes or its encoding.
+  in_secret boolean := is_uri and conninfo ~ '\?.*@';
+  given    jsonb := '{}';
+  keyword  text;
+  value    text;
+  amount   numeric;
+  problem  text;
+begin
+  for keyword, value in select * from pgkeeper.conninfo_keywords(conninfo) loop
+    if keyword is null or value is null then
+      return 'it has a syntax error; ' || case when is_uri then 'write special characters in a URI as %XX'
+                                               else 'write keyword=value, and put a value with blanks in single quotes' end;
+    elsif keyword = 'requiressl' or is_uri and keyword = 'ssl' and value = 'true' then
+      value := case when keyword = 'ssl' or value like '1%' then 'require' else 'prefer' end;
+      keyword := 'sslmode';
+    elsif not fixed ? keyword and keyword <> all (integers || secrets || free) then
+      return format('invalid connection option "%s"', case when in_secret then '***' else keyword end);
+    end if;
+    in_secret := keyword = any (secrets) or is_uri and in_secret;
+    given := given || jsonb_build_object(keyword, value);
+  end loop;
+
+  for keyword, value in select * from jsonb_each_text(given) loop
+    amount := substring(value from '^\s*([+-]?[0-9]{1,100})\s*$')::numeric;
+    problem := case
+      when keyword in ('host', 'hostaddr', 'port') and value like '%,%'
+        then format('%s is a list, but a registered conninfo must name one server', keyword)
+      when value !~ ('^(' || (fixed ->> keyword) || ')$')
+        then format('invalid %s value; use one of %s', keyword, replace(replace(fixed ->> keyword, '|', ', '), '\', ''))
+      when keyword = any (integers) and (abs(amount) < 2147483648) is not true
+        then format('invalid %s value; use an integer', keyword)
+      when keyword = 'port' and value <> '' and (amount between 1 and 65535) is not true
+        then 'invalid port number'
+      when keyword like 'ssl\_m%' and lower(value collate "C") !~ '^(|tlsv1(\.[123])?)$'
+        then format('invalid %s value; use one of TLSv1, TLSv1.1, TLSv1.2, TLSv1.3', keyword)
+      when keyword = 'require_auth' and (value !~ format('^(|%1$s(,%1$s)*|!%1$s(,!%1$s)*)$', method) or value ~ '\m([^,!]+),(.*,)?!?\1\M')
+        then 'invalid require_auth value; name each method once, with ! before all or none of them'
+      when keyword = 'target_session_attrs' and value not in ('any', 'prefer-standby')
+        then format('target_session_attrs=%s fails when the server changes its role; remove it', value)
+      when keyword = 'replication' and lower(value collate "C") !~ '^(|0|off?|no?|f(a(l(se?)?)?)?)$'
+        then 'replication does not open an ordinary session; remove it'
+      when keyword in ('gssencmode', 'sslcertmode') and value = 'require' or keyword = 'min_protocol_version' and value <> '3.0'
+        then format('%s=%s is not supported by pgkeeper; remove it', keyword, value)
+      when keyword like 'scram\_%'
+        then format('%s is not supported by pgkeeper; use a password', keyword)
+      -- libpq ignores requirepeer over TCP.
+      when keyword = 'requirepeer' and value <> '' and (given ->> 'hostaddr' <> '' or given ->> 'host' ~ '^[^/@]') is not true
+        then 'requirepeer is not supported by pgkeeper; remove it'
+      when keyword = 'sslrootcert' and value = 'system' and given ->> 'sslmode' <> 'verify-full'
+        then 'sslmode is too weak for sslrootcert=system; use sslmode=verify-full'
+      when keyword = 'sslnegotiation' and value = 'direct' and given ->> 'sslmode' in ('disable', 'allow', 'prefer')
+        then 'sslmode is too weak for sslnegotiation=direct; use sslmode=require or stronger'
+      when keyword = 'ssl_max_protocol_version' and value <> ''
+           and lower(value collate "C") < lower(coalesce(given ->> 'ssl_min_protocol_version', 'TLSv1.2') collate "C")
+        then 'ssl_max_protocol_version is below ssl_min_protocol_version' end;
+    exit when problem is not null;
+  end loop;
+  return problem;
+end
+$$;
+
+create or replace function pgkeeper.check_conninfo(node text, conninfo text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  problem text := pgkeeper.conninfo_problem(conninfo);
+begin
+  if problem is not null then
+    perform pgkeeper.hide_statement();
+    raise exception 'the workers cannot use the conninfo of "%": %', node, problem
+      using errcode = 'invalid_parameter_value', hint = 'Correct the conninfo and try again. Nothing was stored.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.conninfo_default(conninfo text, keyword text, value text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  part text[];
+begin
+  if conninfo !~ '^postgres(ql)?://' then
+    return keyword || '=' || value || ' ' || conninfo;
+  end if;
+  part := regexp_match(conninfo, '^(postgres(?:ql)?://(?:[^@/]*@)?[^?]*)(?:\?(.*))?$');
+  return part[1] || '?' || keyword || '=' || value || coalesce('&' || nullif(part[2], ''), '');
+end
+$$;
+
+create or replace function pgkeeper.conninfo_override(conninfo text, keyword text, value text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+begin
+  if conninfo ~ '^postgres(ql)?://' then
+    -- Only what occurs in addresses and names needs encoding; anything else in the value is not for a URI.
+    return conninfo
+      || case when substring(conninfo from '^postgres(?:ql)?://(?:[^@/]*@)?(.*)$') not like '%?%' then '?'
+              when conninfo ~ '&$|^[^?]*\?$' then '' else '&' end
+      || keyword || '='
+      || replace(replace(replace(replace(replace(value, '%', '%25'), '/', '%2F'), ' ', '%20'), '&', '%26'), '=', '%3D');
+  elsif conninfo ~ '[=\\]\s*$' then
+    return null;
+  end if;
+  return conninfo || ' ' || keyword || '=''' || replace(replace(value, '\', '\\'), '''', '\''') || '''';
+end
+$$;
+
+create or replace function pgkeeper.connection_failure(state text, detail text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  -- In English, and the pairs that PostgreSQL's translations use. Written as code points for any server encoding.
+  quotes constant text := '"\u00ab\u00bb\u201c-\u201e\u300c\u300d';
+  reason text;
+begin
+  if state = '2F003' then
+    return 'dblink asks a role that is not superuser for a password in the conninfo, and the server to ask for it';
+  end if;
+  select string_agg(distinct regexp_replace(masked.text, '^.* failed: (?:\S+:  )?|^.*:  ', ''), '; ')
+    into reason
+    from regexp_split_to_table(detail, '\n') as line(text),
+         regexp_replace(regexp_replace(line.text, 'from host "([0-9a-f.:]+)"', 'from host \1'),
+                        format('[%1$s][^%1$s]*[%1$s]', quotes), '"***"', 'g') as masked(text)
+    where line.text ~ '^connection to server .* failed: |^could not translate host name '
+       or masked.text ~ '\S:  \S' and line.text !~ '://';
+  return coalesce(nullif(reason, ''), 'libpq does not accept the connection string, or its reason is withheld because it may repeat it');
+end
+$$;
+
+create or replace function pgkeeper.link_answer(link text, query text, deadline timestamptz) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  dblink  text := pgkeeper.dblink_schema();
+  left_ms bigint := greatest(extract(epoch from deadline - clock_timestamp()) * 1000, 0);
+  pause   double precision := 0.001;
+  busy    integer;
+  result  text;
+  results bigint;
+  answer  text;
+begin
+  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, format(
+    'set transaction isolation level read committed; set local statement_timeout = %s; set local lock_timeout = 0;'
+    ' set local search_path = pg_catalog, pg_temp; set local exit_on_error = off; set local jit = off;'
+    ' select case when current_setting(''transaction_timeout'', true) <> ''0'' then set_config(''transaction_timeout'', ''0'', true) end; %s',
+    least(left_ms + 1000, 2147483647), query);
+  -- One result for each statement. The connection takes no other query until an empty result has been read.
+  loop
+    execute format('select %s.dblink_is_busy($1)', dblink) into busy using link;
+    if busy = 0 then
+      execute format('select count(*), min(a.answer) from %s.dblink_get_result($1) as a(answer text)', dblink)
+        into results, result using link;
+      exit when results = 0;
+      answer := result;
+    elsif clock_timestamp() >= deadline then
+      raise exception 'no answer in time' using errcode = 'connection_failure';
+    else
+      perform pg_sleep(pause);
+      pause := least(pause * 1.5, 0.02);
+    end if;
+  end loop;
+  return answer;
+end
+$$;
+
+create or replace function pgkeeper.link_close(link text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+begin
+  execute format('select %s.dblink_disconnect($1)', pgkeeper.dblink_schema()) using link;
+exception when others then
+  null; -- it was closed already, which is all we want
+end
+$$;
+
+create or replace function pgkeeper.ask_directly(conninfo text, query text, timeout_ms integer) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+set exit_on_error = off
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + timeout_ms * interval '1 ms';
+  link     text;
+  answer   text;
+  failure  text;
+  state    text;
+  detail   text;
+  refused  boolean;
+begin
+  begin
+    perform set_config('lc_messages', 'C', true); -- in another language connection_failure withholds libpq's own reasons
+  exception when insufficient_privilege then
+    null;
+  end;
+  begin
+    link := pgkeeper.link_open(pgkeeper.conninfo_default(conninfo, 'connect_timeout', ceil(timeout_ms / 1000.0)::text));
+    answer := pgkeeper.link_answer(link, query, deadline);
+  exception
+    when undefined_object then
+      raise; -- dblink is missing here
+    when others then
+      get stacked diagnostics state = returned_sqlstate, detail = pg_exception_detail;
+      -- In every language a server's message follows its severity, a colon and two blanks. fe_sendauth is not translated.
+      refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
+      failure := case
+        when link is null then pgkeeper.connection_failure(state, detail)
+        when state like '08%' then 'the connection was lost or gave no answer in time'
+        else 'the server answered with an error, SQLSTATE ' || state end;
+  end;
+  perform pgkeeper.link_close(link);
+  return jsonb_strip_nulls(jsonb_build_object('answer', answer, 'failure', failure, 'refused', nullif(refused, false)));
+exception when query_canceled then
+  perform pgkeeper.link_close(link);
+  if clock_timestamp() < deadline then
+    raise; -- somebody cancelled us; that says nothing about the server
+  end if;
+  return jsonb_build_object('failure', 'no answer in time');
+end
+$$;
+
+create or replace function pgkeeper.loopback_conninfos(conninfo text) returns setof text
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  ways   text[];
+  folder text;
+  host   text;
+  there  text;
+begin
+  if (select r.rolsuper from pg_roles r where r.rolname = current_user)
+     or has_function_privilege(pgkeeper.dblink_schema() || '.dblink_connect_u(text,text)', 'execute') then
+    ways := array[pgkeeper.conninfo_override('connect_timeout=2', 'user', current_user)];
+  end if;
+  ways := ways || conninfo;
+  if has_table_privilege('pgkeeper.node_info', 'select') then
+    ways := ways || (select n.conninfo from pgkeeper.node_info n
+                     order by (n.name is not distinct from pgkeeper.own_name()) desc, n.is_master desc limit 1);
+  end if;
+  begin
+    folder := btrim(split_part(current_setting('unix_socket_directories'), ',', 1), ' "');
+  exception when insufficient_privilege then
+    folder := ''; -- shown to members of pg_read_all_settings only
+  end;
+  foreach there in array ways loop
+    there := pgkeeper.conninfo_override(there, 'hostaddr', '');
+    there := pgkeeper.conninfo_override(there, 'port', current_setting('port'));
+    there := pgkeeper.conninfo_override(there, 'target_session_attrs', 'any');
+    there := pgkeeper.conninfo_override(there, 'sslmode', 'prefer');
+    -- libpq refuses these two beside sslmode=prefer. An older libpq does not know sslnegotiation.
+    if there like '%sslrootcert%system%' then
+      there := pgkeeper.conninfo_override(there, 'sslrootcert', '');
+    end if;
+    if there like '%sslnegotiation%' then
+      there := pgkeeper.conninfo_override(there, 'sslnegotiation', 'postgres');
+    end if;
+    there := pgkeeper.conninfo_override(there, 'dbname', current_database());
+    continue when there is null;
+    foreach host in array array[folder, coalesce(host(inet_server_addr()), '127.0.0.1')] loop
+      continue when host = '';
+      return next pgkeeper.conninfo_override(there, 'host', host);
+    end loop;
+  end loop;
+end
+$$;
+
+create or replace function pgkeeper.ask_through_loopback(conninfo text, query text, timeout_ms integer) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + (timeout_ms + 500) * interval '1 ms';
+  here     text;
+  link     text;
+  answer   text;
+  asked_at timestamptz;
+begin
+  for here in select c from pgkeeper.loopback_conninfos(conninfo) as c loop
+    begin
+      link := null;
+      link := pgkeeper.link_open(here);
+      answer := pgkeeper.link_answer(link, format(
+        'select (has_function_privilege(''pgkeeper.ask_directly(text,text,integer)'', ''execute'')'
+        ' and set_config(''pg_keeper.asked_conninfo'', %L, false) is not null'
+        ' and set_config(''pg_keeper.asked_query'', %L, false) is not null)::text',
+        conninfo, query), deadline);
+      exit when answer = 'true';
+      perform pgkeeper.link_close(link);
+    exception
+      when query_canceled then
+        perform pgkeeper.link_close(link);
+        raise;
+      when others then
+        perform pgkeeper.link_close(link);
+        answer := null;
+    end;
+  end loop;
+  if answer is distinct from 'true' then
+    return null;
+  end if;
+  asked_at := clock_timestamp();
+  begin
+    answer := pgkeeper.link_answer(link, format(
+      'set local statement_timeout = %s;'
+      ' select pgkeeper.ask_directly(current_setting(''pg_keeper.asked_conninfo''), current_setting(''pg_keeper.asked_query''), %s)::text',
+      timeout_ms, greatest(timeout_ms - 50, 1)), deadline);
+  exception
+    when query_canceled or others then
+      -- That session's own statement_timeout comes here under the same SQLSTATE as a cancel of this session.
+      if sqlstate = '57014' and clock_timestamp() < asked_at + timeout_ms * interval '1 ms' then
+        perform pgkeeper.link_close(link);
+        raise; -- somebody cancelled us
+      end if;
+      answer := jsonb_build_object('failure', 'no answer in time')::text;
+  end;
+  perform pgkeeper.link_close(link);
+  return answer::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.indirect_kill(signal text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  state record;
+begin
+  if signal is null or upper(signal collate "C") not in ('SIGUSR1', 'SIGUSR2') then
+    raise exception 'unknown signal %', coalesce(quote_literal(left(signal, 63)), 'NULL')
+      using errcode = 'invalid_parameter_value', hint = 'Allowed are ''SIGUSR1'' and ''SIGUSR2''; both tell every worker to read again now.';
+  end if;
+  perform pgkeeper.refuse_on_standby('indirect_kill');
+  select c.version, c.epoch into strict state from pgkeeper.cluster_state c;
+  perform pg_notify('pgkeeper', format('{"version":%s,"epoch":%s}', state.version, state.epoch));
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.repeat_in_own_session(conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+set exit_on_error = off
+as $$
+declare
+  sole_call text := substring(current_query() collate "C"
+    from '(?i)^\s*select\s+(?:\*\s+from\s+)?(pgkeeper\.\w+\s*\((?:''[^'']*''|[\w\s,=>"])*\))(?:\s+as\s+\w+)?\s*;?\s*$');
+  here      text;
+  link      text;
+  answer    text;
+begin
+  if sole_call is null or statement_timestamp() <> transaction_timestamp() then
+    return null;
+  end if;
+  for here in select c from pgkeeper.loopback_conninfos(conninfo) as c loop
+    begin
+      link := pgkeeper.link_open(here);
+      exit when current_user = pgkeeper.link_answer(link, 'set default_transaction_read_only = off; select current_user::text',
+                                                    clock_timestamp() + interval '2 s');
+    exception when others then
+      null; -- try the next way
+    end;
+    perform pgkeeper.link_close(link);
+    link := null;
+  end loop;
+  if link is null then
+    return null;
+  end if;
+  begin
+    answer := pgkeeper.link_answer(link, format('select %s::text', sole_call), clock_timestamp() + interval '5 min');
+  exception when query_canceled or others then
+    execute format('select %s.dblink_cancel_query($1)', pgkeeper.dblink_schema()) using link;
+    perform pgkeeper.link_close(link);
+    raise;
+  end;
+  perform pgkeeper.link_close(link);
+  return answer;
+end
+$$;
+
+create or replace function pgkeeper.begin_change(what text, conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  read_only boolean := current_setting('transaction_read_only')::boolean;
+  answer    text;
+begin
+  perform pgkeeper.refuse_on_standby(what);
+  if (case when read_only
+           then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
+           else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then
+    answer := pgkeeper.repeat_in_own_session(conninfo);
+  end if;
+  if answer is not null then
+    return answer;
+  elsif read_only then
+    raise exception '% writes, and this transaction is read-only', what
+      using errcode = 'read_only_sql_transaction', hint = 'Run SET default_transaction_read_only = off; then try again.';
+  elsif current_setting('session_replication_role') = 'replica' then
+    begin
+      perform set_config('session_replication_role', 'origin', true);
+    exception when insufficient_privilege then
+      raise exception '% needs the triggers of the registry, and session_replication_role = replica turns them off', what
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('As a superuser: ALTER ROLE %I SET session_replication_role = origin; then connect again.', session_user);
+    end;
+  end if;
+  return null;
+end
+$$;
+
+create or replace function pgkeeper.wished_names(setting text) returns table (place bigint, name text)
+language sql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+  select t.place, coalesce(replace(t.token[1], '""', '"'), t.token[2])
+  from regexp_matches(coalesce(substring(setting collate "C" from '(?i)^\s*(?:(?:first|any)\s+)?\d+\s*\((.*)\)\s*$'), setting),
+                      '"((?:[^"]|"")+)"|([^\s,()"]+)', 'g') with ordinality as t(token, place)
+$$;
+
+create or replace function pgkeeper.refresh_flags() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  wish text := pgkeeper.sync_wish();
+  next integer;
+begin
+  select n.seqno into next
+    from pgkeeper.node_info n
+    left join pgkeeper.wished_names(wish) w on lower(w.name collate "C") in (lower(n.name collate "C"), '*')
+    where not n.is_master
+    order by w.place nulls last, n.seqno
+    limit 1;
+  update pgkeeper.node_info n set is_nextmaster = false
+    where n.is_nextmaster and n.seqno is distinct from next;
+  update pgkeeper.node_info n
+    set is_nextmaster = coalesce(want.nextmaster, false), is_sync = want.sync
+    from (select m.seqno, m.seqno = next as nextmaster,
+                 not m.is_master and exists (select from pgkeeper.wished_names(wish) w
+                                             where lower(w.name collate "C") in (lower(m.name collate "C"), '*')) as sync
+          from pgkeeper.node_info m) as want
+    where want.seqno = n.seqno
+      and (n.is_nextmaster, n.is_sync) is distinct from (coalesce(want.nextmaster, false), want.sync);
+end
+$$;
+
+create or replace function pgkeeper.refuse_edit_by_hand(kind text, operation text, before jsonb, after jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  named  text := coalesce(before, after) ->> 'name';
+  master text;
+  edited text;
+begin
+  if current_setting('pg_keeper.edit_node_info', true) = 'on' or current_setting('application_name') like 'pgk %' then
+    return;
+  end if;
+  if operation = 'UPDATE' then
+    select string_agg(key, ', ') into edited
+      from jsonb_each(before) b join jsonb_each(after) a using (key)
+      where key <> 'conninfo' and a.value <> b.value;
+    if edited is null then
+      return;
+    end if;
+  end if;
+  select c.master into master from pgkeeper.cluster_state c
+    where c.system_identifier = (select s.system_identifier::text from pg_control_system() s);
+  if master is null then
+    return;
+  end if;
+  raise exception '%', case operation
+      when 'INSERT' then format('%s "%s" cannot be registered by INSERT', kind, named)
+      when 'UPDATE' then format('%s of %s "%s" cannot be changed by UPDATE', edited, kind, named)
+      when 'DELETE' then format('%s "%s" cannot be removed by DELETE', kind, named)
+      else format('the %s cannot be removed by TRUNCATE', case kind when 'node' then 'nodes' else 'witnesses' end) end
+    using errcode = 'object_not_in_prerequisite_state',
+          detail = format('The workers of this cluster go by pgkeeper.%s_info; by hand only its conninfo may be changed. To mend the table all the '
+                          'same, in this session: SET pg_keeper.edit_node_info = on.', kind),
+          hint = case
+            when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
+            when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
+            when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
+            when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
+            when kind = 'witness' then
+              format('Add the server under another name, SELECT pgkeeper.add_witness(...), then remove this: SELECT pgkeeper.del_witness(%L).', named)
+            when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
+              'To give up the registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down. Single nodes: SELECT pgkeeper.del_node(...), '
+              'the master after another has become master: SELECT pgkeeper.switchover().'
+            when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
+            when edited ~ '\m(name|seqno)\M' then
+              format('Remove it and register it anew: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
+            when edited ~ '\mis_master\M' then 'Another node becomes master by SELECT pgkeeper.switchover(...).'
+            else format('The workers set it, by synchronous_standby_names and by SELECT pgkeeper.set_priority(%L, ...).', named) end;
+end
+$$;
+
+create or replace function pgkeeper.check_node_name(node_name text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other text;
+begin
+  if node_name is null or btrim(node_name) = '' then
+    raise exception 'node_name must not be %', case when node_name is null then 'NULL' else 'empty' end
+      using errcode = case when node_name is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give the application_name that the node has in its primary_conninfo, such as ''n2''.';
+  elsif octet_length(node_name) > 63 then
+    raise exception 'node_name is % bytes long, at most 63 are possible', octet_length(node_name)
+      using errcode = 'name_too_long', hint = 'PostgreSQL cuts application_name at 63 bytes.';
+  elsif node_name !~ '^[ -~]+$' then
+    raise exception 'node_name may hold printable ASCII characters only'
+      using errcode = 'invalid_parameter_value', hint = 'PostgreSQL replaces other characters in application_name, so the standby could not be recognised.';
+  elsif node_name = '*' or lower(node_name collate "C") = 'pgkeeper_hold' then
+    raise exception 'node_name "%" is reserved', node_name
+      using errcode = 'reserved_name', hint = 'It has a meaning of its own in synchronous_standby_names.';
+  end if;
+  select w.name into other from pgkeeper.witness_info w where lower(w.name collate "C") = lower(node_name collate "C");
+  if found then
+    raise exception 'witness "%" is registered already', other
+      using errcode = 'duplicate_object', hint = 'Nodes and witnesses share their names; choose another one, or remove it: pgkeeper.del_witness.';
+  end if;
+  select n.name into other from pgkeeper.node_info n where lower(n.name collate "C") = lower(node_name collate "C");
+  if other = node_name then
+    raise exception 'node "%" is registered already', other
+      using errcode = 'duplicate_object', hint = format('To change its conninfo: UPDATE pgkeeper.node_info SET conninfo = ''...'' WHERE name = %L;', other);
+  elsif other is not null then
+    raise exception 'node "%" differs only in case from the registered node "%"', node_name, other
+      using errcode = 'duplicate_object', hint = 'synchronous_standby_names compares names ignoring case; choose another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.server_facts(conninfo text) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
+  own_wait integer := substring(conninfo from 'connect_timeout\s*=\s*''?(\d{1,4})')::integer;
+  answer   jsonb;
+begin
+  perform pg_advisory_xact_lock(token);
+  answer := pgkeeper.ask(conninfo, format($query$
+    select pg_catalog.json_build_object(
+      'identifier', (select c.system_identifier::text from pg_catalog.pg_control_system() c),
+      'in_recovery', pg_catalog.pg_is_in_recovery(),
+      'database', pg_catalog.current_database(),
+      'started', extract(epoch from pg_catalog.pg_postmaster_start_time())::text,
+      'port', pg_catalog.current_setting('port'),
+      'version', pg_catalog.current_setting('server_version_num')::integer,
+      'timeline', case when not pg_catalog.pg_is_in_recovery()
+        then ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::integer end,
+      'address', coalesce(pg_catalog.host(pg_catalog.inet_server_addr()) || ':' || pg_catalog.inet_server_port(), ''),
+      'sees_birth', exists (select from pg_catalog.pg_stat_activity a
+                            where a.backend_type = 'checkpointer' and a.backend_start is not null),
+      'may_keep', case when pg_catalog.to_regclass('pgkeeper_witness.kept') is null
+        then pg_catalog.has_database_privilege(pg_catalog.current_database(), 'create')
+        else pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'select')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'insert')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'update')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'delete') end,
+      'by_gss', (select g.gss_authenticated from pg_catalog.pg_stat_gssapi g where g.pid = pg_catalog.pg_backend_pid()),
+      'same_server', exists (select from pg_catalog.pg_locks l
+                             where l.locktype = 'advisory' and l.granted and l.pid = %s and l.objsubid = 1
+                               and ((l.classid::bigint << 32) | l.objid::bigint) = %s),
+      'receiver', (select pg_catalog.json_build_object('status', r.status, 'conninfo', r.conninfo)
+                   from pg_catalog.pg_stat_wal_receiver r))::text
+    $query$, pg_backend_pid(), token),
+    case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
+  if answer ? 'refused' then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
+  elsif answer ? 'failure' then
+    raise exception 'the server does not answer: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
+  elsif (answer ->> 'answer')::jsonb -> 'by_gss' = 'true' then
+    raise exception 'the server authenticates this conninfo by GSS, which the workers do not support'
+      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, let this user in by scram-sha-256 or cert.';
+  end if;
+  return (answer ->> 'answer')::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.refuse_beside_lost_node() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  deadline timestamptz;
+  other    text;
+  there    text;
+  answer   jsonb;
+  held     integer := 0;
+begin
+  if (select count(*) <> 2 from pgkeeper.node_info) or exists (select from pgkeeper.witness_info) then
+    return;
+  end if;
+  select n.name, n.conninfo into other, there from pgkeeper.node_info n where not n.is_master;
+  begin
+    perform pgkeeper.check_streaming(other);
+  exception
+    when insufficient_privilege then
+      return; -- Who may not see it is not kept from it.
+    when object_not_in_prerequisite_state then
+      raise exception 'node "%" does not stream, and with a third voter the master would need its vote', other
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('Start it and try again. If it is lost, remove it first: SELECT pgkeeper.del_node(%L);', other);
+  end;
+  deadline := clock_timestamp() + interval '15 s'; -- more than lease_ttl, 10 s unless set
+  -- Without a worker here nobody votes, and nobody is fenced. A vote that comes too early is given back within milliseconds: one look could
+  -- meet it.
+  while pgkeeper.vote_holder() = pgkeeper.own_name() loop
+    answer := pgkeeper.ask(there, 'select pgkeeper.vote_holder()', 5000);
+    held := case when answer ->> 'answer' = pgkeeper.own_name() then held + 1 else 0 end;
+    exit when held = 3;
+    if clock_timestamp() >= deadline then
+      raise exception 'this master has not got the vote of node "%", and would need it with a third voter', other
+        using errcode = 'object_not_in_prerequisite_state',
+              detail = coalesce('It does not answer: ' || (answer ->> 'failure'), 'Its server streams and gives no vote.'),
+              hint = 'Run pgkeeper check, and try again when status shows two votes.';
+    end if;
+    perform pg_sleep(0.1);
+  end loop;
+end
+$$;
+
+create or replace function pgkeeper.check_standby_node(node_name text, conninfo text, facts jsonb) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  other  record;
+  theirs jsonb;
+  ours   text;
+  -- Where the conninfo ended: '' = a socket. Debian gives 127.0.1.1 to the host's own name, which leads there from elsewhere too.
+  here   constant text := '^$|^127\.0\.0\.|^::1:';
+begin
+  if (facts ->> 'same_server')::boolean then
+    raise exception 'the conninfo leads to this server, which is the master "%"', (select n.name from pgkeeper.node_info n where n.is_master)
+      using errcode = 'duplicate_object', hint = 'Give the conninfo of the standby.';
+  elsif facts ->> 'identifier' is distinct from (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the server belongs to another cluster: its system identifier is %, here it is %',
+        facts ->> 'identifier', (select c.system_identifier from pg_control_system() c)
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Only physical standbys of this server can be nodes; make one with pg_basebackup.';
+  elsif not (facts ->> 'in_recovery')::boolean then
+    raise exception 'the server is not a standby: it has left recovery and takes writes'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make it a standby of this server (pg_rewind or pg_basebackup), then try again.';
+  elsif facts -> 'receiver' = 'null' then
+    raise exception 'the server is a standby but receives no WAL'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Set primary_conninfo there, with application_name=%s, and see its log.', node_name);
+  elsif facts #>> '{receiver,conninfo}' is null then
+    raise exception 'the user of the conninfo may not see under which name the standby streams'
+      using errcode = 'insufficient_privilege', hint = 'Grant that user pg_monitor (see deploy/grants.sql).';
+  elsif pgkeeper.receiver_name(facts #>> '{receiver,conninfo}') is distinct from node_name then
+    raise exception 'the server streams as "%", not as "%"', pgkeeper.receiver_name(facts #>> '{receiver,conninfo}'), node_name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Set application_name=%s in its primary_conninfo and reload it, or register it under the name it has.', node_name);
+  end if;
+  if facts ->> 'address' !~ here then
+    select n.conninfo into ours from pgkeeper.node_info n where n.is_master;
+    if pgkeeper.server_facts(ours) ->> 'address' ~ here then
+      raise exception 'this master is registered with a conninfo that leads here from this host only, and the standby is on another one'
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('First give it one that every host can use: UPDATE pgkeeper.node_info SET conninfo = ''host=ADDRESS ...'' WHERE name = %L;',
+                            (select n.name from pgkeeper.node_info n where n.is_master));
+    end if;
+  end if;
+  perform pgkeeper.check_streaming(node_name);
+  -- A server streams under one name only, so it can hide only behind a node that does not stream now: ask those.
+  for other in
+    select n.name, n.conninfo from pgkeeper.node_info n
+    where not n.is_master
+      and not exists (select from pg_stat_replication r where r.application_name = n.name and r.state = 'streaming')
+  loop
+    theirs := pgkeeper.ask(other.conninfo, 'select pg_catalog.json_build_object(''started'','
+      ' extract(epoch from pg_catalog.pg_postmaster_start_time())::text, ''port'', pg_catalog.current_setting(''port''))::text', 2000);
+    if (theirs ->> 'answer')::jsonb -> 'started' = facts -> 'started' and (theirs ->> 'answer')::jsonb -> 'port' = facts -> 'port' then
+      raise exception 'the server is registered already, as "%"', other.name
+        using errcode = 'duplicate_object', hint = format('Remove it under that name first: SELECT pgkeeper.del_node(%L);', other.name);
+    end if;
+  end loop;
+end
+$$;
+
+create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts     jsonb;
+  first     boolean;
+  own       text := nullif(current_setting('pg_keeper.node_name', true), '');
+  identity  text;
+  promotion uuid := gen_random_uuid();
+  logged    text := pgkeeper.hide_statement();
+  patience  timestamptz := clock_timestamp() + interval '7 s';
+  told      boolean := false;
+  done      text;
+begin
+  done := pgkeeper.begin_change('add_node', conninfo);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches this one, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_node_name(node_name);
+  perform pgkeeper.check_conninfo(node_name, conninfo);
+  first := not exists (select from pgkeeper.node_info);
+  select c.system_identifier into identity from pgkeeper.cluster_state c;
+  if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the registry in this database is that of another cluster; it came with a restored dump or a copy'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
+  end if;
+
+  if first and own <> node_name then
+    raise exception 'this server is called "%" by its pg_keeper.node_name, not "%"', own, node_name
+      using errcode = 'invalid_parameter_value',
+            hint = 'Its worker goes by that name. Register it so, or change pg_keeper.node_name first, reload, and start its worker again.';
+  end if;
+
+  -- Another server under the name of a voter would count for both: its commits, and its vote.
+  if not first and exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
+                           where v ->> 'name' = node_name and v ->> 'conninfo' <> add_node.conninfo) then
+    raise exception 'node "%" was removed, and its old server is still a voter', node_name
+      using errcode = 'object_in_use',
+            hint = 'Try again in a moment. Where it stays so, the nodes that are left are no majority: start another one, or register this one under another name.';
+  end if;
+
+  facts := pgkeeper.server_facts(conninfo);
+  -- One that was just started, or lost its stream, tries again after wal_retrieve_retry_interval: 5 s unless somebody set it.
+  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < patience loop
+    if not told then
+      raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
+      told := true;
+    end if;
+    perform pg_sleep(0.2);
+    facts := pgkeeper.server_facts(conninfo);
+  end loop;
+  if first then
+    perform pgkeeper.check_first_node(facts);
+  else
+    perform pgkeeper.check_standby_node(node_name, conninfo, facts);
+    perform pgkeeper.refuse_beside_lost_node();
+  end if;
+  if facts ->> 'database' <> current_database() then
+    raise exception 'the conninfo leads to another database than the one the registry lives in, which is "%"', current_database()
+      using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
+  end if;
+
+  perform from pgkeeper.cluster_state c for update;
+  if first then
+    -- Of an earlier cluster, whose nodes were deleted: its witnesses would become voters of this one.
+    delete from pgkeeper.witness_info;
+    delete from pgkeeper.node_plan;
+  end if;
+  insert into pgkeeper.node_info (name, conninfo, is_master) values (node_name, add_node.conninfo, first);
+  perform pgkeeper.refresh_flags();
+  if first then
+    update pgkeeper.cluster_state c
+      set epoch = c.epoch + 1, promotion_id = promotion, system_identifier = facts ->> 'identifier',
+          promotions = jsonb_build_array(jsonb_build_object(
+            'timeline', ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int, 'id', promotion)),
+          master = node_name, voters = pgkeeper.registry_json();
+  end if;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node_name, 'node-added',
+           format('%s was registered as %s', node_name, case when first then 'master' else 'standby' end),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.add_witness(name text, conninfo text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts  jsonb;
+  logged text := pgkeeper.hide_statement();
+  done   text;
+begin
+  done := pgkeeper.begin_change('add_witness', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches the witness, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_node_name(name);
+  perform pgkeeper.check_conninfo(name, conninfo);
+  if (select count(*) < 2 from pgkeeper.node_info) then
+    raise exception 'a witness needs two nodes to decide between, and there % registered',
+        (select case count(*) when 0 then 'is none' else 'is one' end from pgkeeper.node_info)
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Register the standby first: SELECT pgkeeper.add_node(...). With one node and a witness, the loss of the witness would stop the node.';
+  end if;
+  perform pgkeeper.refuse_beside_lost_node();
+  facts := pgkeeper.server_facts(conninfo);
+  perform pgkeeper.check_witness(facts);
+
+  perform from pgkeeper.cluster_state c for update;
+  insert into pgkeeper.witness_info (name, conninfo, database, system_identifier, timeline, address)
+    values (add_witness.name, add_witness.conninfo, facts ->> 'database', facts ->> 'identifier', (facts ->> 'timeline')::integer,
+            facts ->> 'address');
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, add_witness.name, 'witness-added', format('%s was registered as witness', add_witness.name),
+           jsonb_build_object('version', c.version)
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.del_witness(name text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  done text;
+begin
+  done := pgkeeper.begin_change('del_witness', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if name is null then
+    raise exception 'the witness to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name, as in pgkeeper.witness_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if not exists (select from pgkeeper.witness_info w where w.name = del_witness.name) then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  delete from pgkeeper.witness_info w where w.name = del_witness.name;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, del_witness.name, 'witness-removed', format('%s is no witness any more', del_witness.name),
+           jsonb_build_object('version', c.version)
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.remove_node(wanted_name text, wanted_seqno integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  node record;
+  done text;
+begin
+  done := pgkeeper.begin_change('del_node', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if wanted_name is null and wanted_seqno is null then
+    raise exception 'the node to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  -- Before any row is locked: the commit of a transaction that has locked one waits for standbys, which may be gone for long.
+  if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  select n.seqno, n.name, n.is_master into node
+    from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno
+    for update;
+  if not found then
+    return false;
+  -- Whom the workers keep counts as well: is_master may be wrong, by a hand that was let through.
+  elsif node.is_master or node.name = (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'node "%" is the master and cannot be removed', node.name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Make another node master first; to give up the registry altogether: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
+  end if;
+  delete from pgkeeper.node_info n where n.seqno = node.seqno;
+  delete from pgkeeper.node_state s where s.name = node.name;
+  delete from pgkeeper.node_plan p where p.name = node.name;
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node.name, 'node-removed', format('%s was removed from the registry', node.name),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.vote_holder() returns text
+language sql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+  select case when pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member')
+    then coalesce((select n.name from pgkeeper.node_info n
+                   where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+                   order by n.seqno limit 1),
+                  a.application_name)
+    else format('process %s of role %s', a.pid, a.usename) end
+  from pg_locks l join pg_stat_activity a using (pid)
+  where l.locktype = 'advisory' and l.granted and l.mode = 'ExclusiveLock' and l.objsubid = 1
+    and ((l.classid::bigint << 32) | l.objid::bigint) = (select c.system_identifier from pg_control_system() c)
+  limit 1
+$$;
+
+create or replace function pgkeeper.worker_beside(node text) returns boolean
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select exists (select from pg_stat_activity a
+                 where a.application_name like 'pgk %'
+                   and (pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member'))
+                   and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || node, 63) = a.application_name)
+$$;
+
+create or replace function pgkeeper.switchover(target text default null) returns bigint
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  other  record;
+  asked  bigint;
+  done   text;
+begin
+  done := pgkeeper.begin_change('switchover', null);
+  if done is not null then
+    return done::bigint;
+  end if;
+  if target is not null and pgkeeper.check_planned_node('switchover', target) then
+    raise exception 'switchover: "%" is the master already', target
+      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or nobody: then the best one is taken.';
+  end if;
+  select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
+  if state.master is null then
+    raise exception 'switchover: no node is registered'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register the master, then its standbys: SELECT pgkeeper.add_node(...).';
+  elsif (select count(*) < 2 from pgkeeper.node_info) then
+    raise exception 'switchover: there is no other node to hand over to'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register a standby: SELECT pgkeeper.add_node(...).';
+  end if;
+  select r.id, r.kind, r.state into other from pgkeeper.requests r where r.state in ('asked', 'running', 'handing-over');
+  if found then
+    raise exception 'switchover: another % is under way (request %, %)', other.kind, other.id, other.state
+      using errcode = 'object_not_in_prerequisite_state', hint = 'One at a time; pgkeeper.requests shows what becomes of it.';
+  end if;
+  if target is null and (select c.pause <> 'off' from pgkeeper.cluster_plan c) then
+    raise exception 'switchover: the cluster is paused, so no target is chosen by itself'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Name the target, or SELECT pgkeeper.resume() first.';
+  end if;
+  if not pgkeeper.worker_beside(state.master) then
+    raise exception 'switchover: no worker is seen beside the master "%"', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it is the one who hands over.';
+  end if;
+  insert into pgkeeper.requests (kind, target, epoch) values ('switchover', switchover.target, state.epoch) returning id into asked;
+  return asked;
+end
+$$;
+
+create or replace function pgkeeper.pause() returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  before text;
+  done   text;
+begin
+  done := pgkeeper.begin_change('pause', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
+  if state.master is null then
+    raise exception 'pause: no node is registered, so there is nothing to pause'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register the master, then its standbys: SELECT pgkeeper.add_node(...).';
+  end if;
+  select c.pause into strict before from pgkeeper.cluster_plan c;
+  if before = 'on' then
+    return false;
+  end if;
+  update pgkeeper.cluster_plan c set pause = 'on';
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (state.epoch, state.master, 'paused', 'the cluster was paused: nobody is promoted or fenced by itself');
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.resume(master_is_down boolean default false) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  before text;
+  plan   record;
+  done   text;
+begin
+  if master_is_down is null then
+    raise exception 'resume: master_is_down must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  select c.pause into strict before from pgkeeper.cluster_plan c;
+  if before = 'off' then
+    return false;
+  end if;
+  if not pg_is_in_recovery() then
+    done := pgkeeper.begin_change('resume', null);
+    if done is not null then
+      return done::boolean;
+    end if;
+    perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+    perform from pgkeeper.cluster_state c for update;
+    update pgkeeper.cluster_plan c set pause = 'ending' where c.pause = 'on';
+    return true;
+  end if;
+  select c.master, c.sync_needed, c.version, n.conninfo into strict state
+    from pgkeeper.cluster_state c join pgkeeper.node_info n on n.name = c.master;
+  if pgkeeper.indirect_polling(state.conninfo) then
+    perform pgkeeper.refuse_on_standby('resume');
+  elsif state.sync_needed = 0 and not master_is_down then
+    raise exception 'resume: the master "%" does not answer, and as synchronous replication is not in force it may still acknowledge commits',
+        state.master
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'A paused master is not fenced when it is cut off. Make sure that it is down, then: SELECT pgkeeper.resume(master_is_down => true).';
+  end if;
+  select p.maintenance, coalesce(p.priority, round((pgkeeper.setting_quantity('pg_keeper.priority')).amount), 1) = 0 as is_last into plan
+    from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name where n.name = pgkeeper.own_name();
+  if plan.maintenance or plan.is_last then
+    raise exception 'resume: "%" %, so it cannot take the place of the master', pgkeeper.own_name(),
+        case when plan.maintenance then 'is in maintenance' else 'has priority 0' end
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'The pause ends for the node on which this is run. Run it on the best standby: pgkeeper explain names it.';
+  end if;
+  perform pg_advisory_lock_shared(1885825904, (state.version % 2147483647)::int);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_maintenance(node text, "on" boolean, accept_no_candidate boolean default false) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  is_master boolean;
+  epoch     bigint;
+  done      text;
+begin
+  done := pgkeeper.begin_change('set_maintenance', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  is_master := pgkeeper.check_planned_node('set_maintenance', node);
+  if "on" is null or accept_no_candidate is null then
+    raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
+    return false;
+  end if;
+  if "on" and is_master then
+    raise exception 'set_maintenance: "%" is the master', node
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
+  elsif "on" and not accept_no_candidate and not pgkeeper.candidate_beside(node) then
+    raise exception 'set_maintenance: "%" is the last node that could replace the master', node
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
+                                     where p.maintenance and not n.is_master and n.name <> node)
+                        then 'End the maintenance of another node first. ' else '' end
+                   || format('To go on though nobody could replace the master meanwhile: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+  end if;
+  insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
+    on conflict (name) do update set maintenance = excluded.maintenance;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, case when "on" then 'maintenance-begun' else 'maintenance-ended' end,
+            case when "on" then format('%s is in maintenance: no candidate, its server is left as it is', node)
+                 else format('maintenance of %s is over', node) end);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_priority(node text, priority integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  epoch bigint;
+  done  text;
+begin
+  done := pgkeeper.begin_change('set_priority', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  perform pgkeeper.check_planned_node('set_priority', node);
+  if priority not between 0 and 1000000 then
+    raise exception 'set_priority: % is out of range', priority
+      using errcode = 'invalid_parameter_value', hint = 'Give 0 (never master) to 1000000, the higher is preferred; NULL: the setting of that server counts.';
+  end if;
+  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if (select p.priority from pgkeeper.node_plan p where p.name = node) is not distinct from set_priority.priority then
+    return false;
+  end if;
+  insert into pgkeeper.node_plan as p (name, priority) values (node, set_priority.priority)
+    on conflict (name) do update set priority = excluded.priority;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, 'priority-set',
+            case when priority is null then format('the setting of %s is its priority again', node)
+                 else format('priority of %s is %s', node, priority) end);
+  if priority = 0 and not pgkeeper.candidate_beside(null) then
+    raise warning 'nobody could replace the master now'
+      using hint = format('To let "%s" do it: SELECT pgkeeper.set_priority(%L, NULL).', node, node);
+  end if;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.node_info_changed() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if tg_table_name in ('node_info', 'witness_info') then
+    perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
+    -- Only a changed conninfo is judged: rows that an earlier release has stored must stay usable and restorable.
+    if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
+      perform pgkeeper.check_conninfo(new.name, new.conninfo);
+    end if;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
+  return null;
+end
+$$;
+
+create or replace view pgkeeper.status as
+  select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
+  from (
+  select n.seqno,
+         n.name,
+         case when n.is_master then 'master' else 'standby' end as role,
+         coalesce(worker.state, 'unreachable') as state,
+         n.is_nextmaster,
+         n.is_sync,
+         case when n.name = here.name or stream.state = 'streaming' then here.timeline end as timeline,
+         case when n.name = here.name then here.lsn else stream.replay_lsn end as lsn,
+         case when n.name = here.name then here.lag_bytes
+              when stream.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.lsn, stream.replay_lsn), 0)::bigint end as lag_bytes,
+         known.since,
+         case when n.name = here.name then pgkeeper.vote_holder() end as lease
+  from pgkeeper.node_info n
+  cross join (select pgkeeper.own_name() as name, p.timeline, p.lsn, p.lag_bytes
+              from pgkeeper.own_position() p offset 0) here
+  left join lateral (
+    select pg_catalog.split_part(a.application_name, ' ', 2) as state
+    from pg_catalog.pg_stat_activity a
+    where a.application_name like 'pgk %'
+      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member'))
+      and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+    order by a.backend_start desc
+    limit 1) worker on true
+  left join lateral (
+    select r.state, r.replay_lsn
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not pg_catalog.pg_is_in_recovery()
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) stream on true
+  left join pgkeeper.node_state known on known.name = n.name and known.state = coalesce(worker.state, 'unreachable')
+  union all
+  select w.seqno, w.name, 'witness' as role, 'witness' as state, false as is_nextmaster, false as is_sync, null::integer as timeline,
+         null::pg_lsn as lsn, null::bigint as lag_bytes, null::timestamptz as since, null::text as lease
+  from pgkeeper.witness_info w) s
+  order by s.seqno;
+
+comment on table pgkeeper.node_info is
+  'The nodes of the cluster. Change it through pgkeeper.add_node and pgkeeper.del_node; of a row only conninfo may be updated, by the owner; its keywords are checked, but not where it leads.';
+
+comment on function pgkeeper.setting_quantity(text) is 'The number and the unit that a setting holds.';
+
+comment on function pgkeeper.uri_decoded(text) is 'One part of a connection URI, decoded; NULL if it is invalid.';
+
+comment on function pgkeeper.conninfo_keywords(text) is 'The keywords of a conninfo in order; a NULL marks a syntax error.';
+
+comment on function pgkeeper.conninfo_problem(text) is 'Why a worker cannot use a conninfo; NULL if it can.';
+
+comment on function pgkeeper.check_conninfo(text, text) is 'Refuses a conninfo that a worker cannot use.';
+
+comment on function pgkeeper.repeat_in_own_session(text) is
+  'Runs a sole call of a pgkeeper function in a READ COMMITTED, READ WRITE session; NULL if that is not possible.';
+
+comment on function pgkeeper.begin_change(text, text) is
+  'Prepares a change of the registry; a result other than NULL is that of a second session, which has made the change.';
+
+revoke all on function pgkeeper.setting_quantity(text) from public;
+
+revoke all on function pgkeeper.uri_decoded(text) from public;
+
+revoke all on function pgkeeper.conninfo_keywords(text) from public;
+
+revoke all on function pgkeeper.conninfo_problem(text) from public;
+
+revoke all on function pgkeeper.check_conninfo(text, text) from public;
+
+revoke all on function pgkeeper.repeat_in_own_session(text) from public;
+
+revoke all on function pgkeeper.begin_change(text, text) from public;
+
+-- Roles that may use an old object of the kind may use the new one.
+do $do$
+declare
+  given record;
+begin
+  for given in
+    select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
+    from (values ('function', 'pgkeeper.setting_quantity(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.uri_decoded(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.conninfo_keywords(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.conninfo_problem(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.check_conninfo(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.repeat_in_own_session(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.begin_change(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+    cross join lateral (
+      select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
+        where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
+      union all
+      select p.proacl, p.proowner from pg_catalog.pg_proc p
+        where p.oid = case when n.kind = 'function' then pg_catalog.to_regprocedure(n.alike) end) old
+    cross join lateral pg_catalog.aclexplode(old.acl) x
+    join pg_catalog.pg_roles r on r.oid = x.grantee
+    where x.grantee <> old.owner
+  loop
+    execute given.statement;
+  end loop;
+end
+$do$;
+
 -- Down Migration
 
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.2.0'::text $$;
+
+create or replace function pgkeeper.setting_ms(setting text, fallback_ms integer) returns integer
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  part text[] := regexp_match(btrim(current_setting(setting, true)), '^(\d{1,12}(?:\.\d{0,9})?|\.\d{1,9})\s*(us|ms|s|min|h|d)?$');
+  ms   numeric;
+begin
+  if part is null then
+    return fallback_ms;
+  end if;
+  ms := part[1]::numeric * case part[2] when 'us' then 0.001 when 'ms' then 1 when 'min' then 60000 when 'h' then 3600000
+                                        when 'd' then 86400000 else 1000 end;
+  return case when ms between 1 and 2147483647 then round(ms)::integer else fallback_ms end;
+end
+$$;
+
+create or replace function pgkeeper.hide_statement() returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  before text := current_setting('log_min_error_statement');
+begin
+  perform set_config('log_min_error_statement', 'panic', true);
+  return before;
+exception when insufficient_privilege then
+  return null;
+end
+$$;
+
+create or replace function pgkeeper.conninfo_default(conninfo text, keyword text, value text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  part text[];
+begin
+  if conninfo !~ '^postgres(ql)?://' then
+    return keyword || '=' || value || ' ' || conninfo;
+  end if;
+  part := regexp_match(conninfo, '^(postgres(?:ql)?://(?:[^@/]*@)?[^?]*)(?:\?(.*))?$');
+  return part[1] || '?' || keyword || '=' || value || coalesce('&' || nullif(part[2], ''), '');
+end
+$$;
+
+create or replace function pgkeeper.conninfo_override(conninfo text, keyword text, value text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if conninfo ~ '^postgres(ql)?://' then
+    -- Only what occurs in addresses and names needs encoding; anything else in the value is not for a URI.
+    return conninfo
+      || case when substring(conninfo from '^postgres(?:ql)?://(?:[^@/]*@)?(.*)$') like '%?%' then '&' else '?' end
+      || keyword || '='
+      || replace(replace(replace(replace(replace(value, '%', '%25'), '/', '%2F'), ' ', '%20'), '&', '%26'), '=', '%3D');
+  elsif conninfo ~ '[=\\]\s*$' then
+    return null;
+  end if;
+  return conninfo || ' ' || keyword || '=''' || replace(replace(value, '\', '\\'), '''', '\''') || '''';
+end
+$$;
+
+create or replace function pgkeeper.connection_failure(state text, detail text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  reason text;
+begin
+  if state = '2F003' then
+    return 'dblink asks a role that is not superuser for a password in the conninfo, and the server to ask for it';
+  end if;
+  select string_agg(distinct regexp_replace(
+           regexp_replace(regexp_replace(line.text, '^.* failed: (?:[A-Z]+:\s+)?', ''), 'from host "([0-9a-f.:]+)"', 'from host \1'),
+           '"[^"]*"', '"***"', 'g'), '; ')
+    into reason
+    from regexp_split_to_table(detail, '\n') as line(text)
+    where line.text ~ '^connection to server .* failed: '
+       or line.text ~ '^could not translate host name ';
+  return coalesce(nullif(reason, ''), 'libpq does not accept the connection string, or its reason is withheld because it may repeat it');
+end
+$$;
+
+create or replace function pgkeeper.link_answer(link text, query text, deadline timestamptz) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  dblink text := pgkeeper.dblink_schema();
+  pause  double precision := 0.001;
+  busy   integer;
+  answer text;
+begin
+  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, query;
+  loop
+    execute format('select %s.dblink_is_busy($1)', dblink) into busy using link;
+    exit when busy = 0;
+    if clock_timestamp() >= deadline then
+      raise exception 'no answer in time' using errcode = 'connection_failure';
+    end if;
+    perform pg_sleep(pause);
+    pause := least(pause * 1.5, 0.02);
+  end loop;
+  execute format('select a.answer from %s.dblink_get_result($1) as a(answer text)', dblink) into answer using link;
+  -- Until it has said that there is nothing more, the connection takes no other query.
+  execute format('select a.answer from %s.dblink_get_result($1) as a(answer text)', dblink) using link;
+  return answer;
+end
+$$;
+
+create or replace function pgkeeper.link_close(link text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  execute format('select %s.dblink_disconnect($1)', pgkeeper.dblink_schema()) using link;
+exception when others then
+  null; -- it was closed already, which is all we want
+end
+$$;
+
+create or replace function pgkeeper.ask_directly(conninfo text, query text, timeout_ms integer) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + timeout_ms * interval '1 ms';
+  link     text;
+  answer   text;
+  failure  text;
+  state    text;
+  detail   text;
+begin
+  begin
+    perform set_config('lc_messages', 'C', true); -- connection_failure knows libpq's words in English only
+  exception when insufficient_privilege then
+    null;
+  end;
+  begin
+    link := pgkeeper.link_open(pgkeeper.conninfo_default(conninfo, 'connect_timeout', ceil(timeout_ms / 1000.0)::text));
+    answer := pgkeeper.link_answer(link, query, deadline);
+  exception
+    when undefined_object then
+      raise; -- dblink is missing here
+    when others then
+      get stacked diagnostics state = returned_sqlstate, detail = pg_exception_detail;
+      failure := case
+        when link is null then pgkeeper.connection_failure(state, detail)
+        when state like '08%' then 'the connection was lost or gave no answer in time'
+        else 'the server answered with an error, SQLSTATE ' || state end;
+  end;
+  perform pgkeeper.link_close(link);
+  return jsonb_strip_nulls(jsonb_build_object('answer', answer, 'failure', failure));
+exception when query_canceled then
+  perform pgkeeper.link_close(link);
+  if clock_timestamp() < deadline then
+    raise; -- somebody cancelled us; that says nothing about the server
+  end if;
+  return jsonb_build_object('failure', 'no answer in time');
+end
+$$;
+
+create or replace function pgkeeper.loopback_conninfos(conninfo text) returns setof text
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  ways   text[];
+  folder text;
+  host   text;
+  there  text;
+begin
+  if (select r.rolsuper from pg_roles r where r.rolname = current_user)
+     or has_function_privilege(pgkeeper.dblink_schema() || '.dblink_connect_u(text,text)', 'execute') then
+    ways := array[pgkeeper.conninfo_override('connect_timeout=2', 'user', current_user)];
+  end if;
+  ways := ways || conninfo;
+  if has_table_privilege('pgkeeper.node_info', 'select') then
+    ways := ways || (select n.conninfo from pgkeeper.node_info n
+                     order by (n.name is not distinct from pgkeeper.own_name()) desc, n.is_master desc limit 1);
+  end if;
+  begin
+    folder := btrim(split_part(current_setting('unix_socket_directories'), ',', 1), ' "');
+  exception when insufficient_privilege then
+    folder := ''; -- shown to members of pg_read_all_settings only
+  end;
+  foreach there in array ways loop
+    there := pgkeeper.conninfo_override(there, 'hostaddr', '');
+    there := pgkeeper.conninfo_override(there, 'port', current_setting('port'));
+    there := pgkeeper.conninfo_override(there, 'target_session_attrs', 'any');
+    there := pgkeeper.conninfo_override(there, 'sslmode', 'prefer');
+    there := pgkeeper.conninfo_override(there, 'dbname', current_database());
+    continue when there is null;
+    foreach host in array array[folder, coalesce(host(inet_server_addr()), '127.0.0.1')] loop
+      continue when host = '';
+      return next pgkeeper.conninfo_override(there, 'host', host);
+    end loop;
+  end loop;
+end
+$$;
+
+create or replace function pgkeeper.ask_through_loopback(conninfo text, query text, timeout_ms integer) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + (timeout_ms + 500) * interval '1 ms';
+  here     text;
+  link     text;
+  answer   text;
+  asked_at timestamptz;
+begin
+  for here in select c from pgkeeper.loopback_conninfos(conninfo) as c loop
+    begin
+      link := null;
+      link := pgkeeper.link_open(here);
+      answer := pgkeeper.link_answer(link, format(
+        'select (has_function_privilege(''pgkeeper.ask_directly(text,text,integer)'', ''execute'')'
+        ' and set_config(''statement_timeout'', %L, false) is not null'
+        ' and set_config(''pg_keeper.asked_conninfo'', %L, false) is not null'
+        ' and set_config(''pg_keeper.asked_query'', %L, false) is not null)::text',
+        timeout_ms, conninfo, query), deadline);
+      exit when answer = 'true';
+      perform pgkeeper.link_close(link);
+    exception
+      when query_canceled then
+        perform pgkeeper.link_close(link);
+        raise;
+      when others then
+        perform pgkeeper.link_close(link);
+        answer := null;
+    end;
+  end loop;
+  if answer is distinct from 'true' then
+    return null;
+  end if;
+  asked_at := clock_timestamp();
+  begin
+    answer := pgkeeper.link_answer(link, format(
+      'select pgkeeper.ask_directly(current_setting(''pg_keeper.asked_conninfo''), current_setting(''pg_keeper.asked_query''), %s)::text',
+      greatest(timeout_ms - 50, 1)), deadline);
+  exception
+    when query_canceled or others then
+      -- That session's own statement_timeout comes here under the same SQLSTATE as a cancel of this session.
+      if sqlstate = '57014' and clock_timestamp() < asked_at + timeout_ms * interval '1 ms' then
+        perform pgkeeper.link_close(link);
+        raise; -- somebody cancelled us
+      end if;
+      answer := jsonb_build_object('failure', 'no answer in time')::text;
+  end;
+  perform pgkeeper.link_close(link);
+  return answer::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.indirect_kill(signal text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  state record;
+begin
+  if signal is null or upper(signal) not in ('SIGUSR1', 'SIGUSR2') then
+    raise exception 'unknown signal %', coalesce(quote_literal(left(signal, 63)), 'NULL')
+      using errcode = 'invalid_parameter_value', hint = 'Allowed are ''SIGUSR1'' and ''SIGUSR2''; both tell every worker to read again now.';
+  end if;
+  perform pgkeeper.refuse_on_standby('indirect_kill');
+  select c.version, c.epoch into strict state from pgkeeper.cluster_state c;
+  perform pg_notify('pgkeeper', format('{"version":%s,"epoch":%s}', state.version, state.epoch));
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.wished_names(setting text) returns table (place bigint, name text)
+language sql immutable
+set search_path = pg_catalog, pg_temp
+as $$
+  select t.place, coalesce(replace(t.token[1], '""', '"'), t.token[2])
+  from regexp_matches(coalesce(substring(setting from '(?i)^\s*(?:(?:first|any)\s+)?\d+\s*\((.*)\)\s*$'), setting),
+                      '"((?:[^"]|"")+)"|([^\s,()"]+)', 'g') with ordinality as t(token, place)
+$$;
+
+create or replace function pgkeeper.refresh_flags() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  wish text := pgkeeper.sync_wish();
+  next integer;
+begin
+  select n.seqno into next
+    from pgkeeper.node_info n
+    left join pgkeeper.wished_names(wish) w on lower(w.name) = lower(n.name)
+    where not n.is_master
+    order by w.place nulls last, n.seqno
+    limit 1;
+  update pgkeeper.node_info n set is_nextmaster = false
+    where n.is_nextmaster and n.seqno is distinct from next;
+  update pgkeeper.node_info n
+    set is_nextmaster = coalesce(want.nextmaster, false), is_sync = want.sync
+    from (select m.seqno, m.seqno = next as nextmaster,
+                 not m.is_master and lower(m.name) in (select lower(w.name) from pgkeeper.wished_names(wish) w) as sync
+          from pgkeeper.node_info m) as want
+    where want.seqno = n.seqno
+      and (n.is_nextmaster, n.is_sync) is distinct from (coalesce(want.nextmaster, false), want.sync);
+end
+$$;
+
+create or replace function pgkeeper.refuse_edit_by_hand(kind text, operation text, before jsonb, after jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  named  text := coalesce(before, after) ->> 'name';
+  master text;
+  edited text;
+begin
+  if current_setting('pg_keeper.edit_node_info', true) = 'on' or current_setting('application_name') like 'pgk %' then
+    return;
+  end if;
+  if operation = 'UPDATE' then
+    select string_agg(key, ', ') into edited
+      from jsonb_each(before) b join jsonb_each(after) a using (key)
+      where key <> 'conninfo' and a.value <> b.value;
+    if edited is null then
+      return;
+    end if;
+  end if;
+  select c.master into master from pgkeeper.cluster_state c
+    where c.system_identifier = (select s.system_identifier::text from pg_control_system() s);
+  if master is null then
+    return;
+  end if;
+  raise exception '%', case operation
+      when 'INSERT' then format('%s "%s" cannot be registered by INSERT', kind, named)
+      when 'UPDATE' then format('%s of %s "%s" cannot be changed by UPDATE', edited, kind, named)
+      when 'DELETE' then format('%s "%s" cannot be removed by DELETE', kind, named)
+      else format('the %s cannot be removed by TRUNCATE', case kind when 'node' then 'nodes' else 'witnesses' end) end
+    using errcode = 'object_not_in_prerequisite_state',
+          detail = format('The workers of this cluster go by pgkeeper.%s_info; by hand only its conninfo may be changed. To mend the table all the '
+                          'same, in this session: SET pg_keeper.edit_node_info = on.', kind),
+          hint = case
+            when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
+            when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
+            when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
+            when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
+            when kind = 'witness' then
+              format('Add the server under another name, SELECT pgkeeper.add_witness(...), then remove this: SELECT pgkeeper.del_witness(%L).', named)
+            when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
+              'To give up the registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down. Single nodes: SELECT pgkeeper.del_node(...), '
+              'the master after another has become master: SELECT pgkeeper.switchover().'
+            when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
+            when edited ~ '\m(name|seqno)\M' then
+              format('Remove it and register it anew: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
+            when edited ~ '\mis_master\M' then 'Another node becomes master by SELECT pgkeeper.switchover(...).'
+            else format('The workers set it, by synchronous_standby_names and by SELECT pgkeeper.set_priority(%L, ...).', named) end;
+end
+$$;
+
+create or replace function pgkeeper.check_node_name(node_name text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other text;
+begin
+  if node_name is null or btrim(node_name) = '' then
+    raise exception 'node_name must not be %', case when node_name is null then 'NULL' else 'empty' end
+      using errcode = case when node_name is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give the application_name that the node has in its primary_conninfo, such as ''n2''.';
+  elsif octet_length(node_name) > 63 then
+    raise exception 'node_name is % bytes long, at most 63 are possible', octet_length(node_name)
+      using errcode = 'name_too_long', hint = 'PostgreSQL cuts application_name at 63 bytes.';
+  elsif node_name !~ '^[ -~]+$' then
+    raise exception 'node_name may hold printable ASCII characters only'
+      using errcode = 'invalid_parameter_value', hint = 'PostgreSQL replaces other characters in application_name, so the standby could not be recognised.';
+  elsif node_name = '*' or lower(node_name) = 'pgkeeper_hold' then
+    raise exception 'node_name "%" is reserved', node_name
+      using errcode = 'reserved_name', hint = 'It has a meaning of its own in synchronous_standby_names.';
+  end if;
+  select w.name into other from pgkeeper.witness_info w where lower(w.name) = lower(node_name);
+  if found then
+    raise exception 'witness "%" is registered already', other
+      using errcode = 'duplicate_object', hint = 'Nodes and witnesses share their names; choose another one, or remove it: pgkeeper.del_witness.';
+  end if;
+  select n.name into other from pgkeeper.node_info n where lower(n.name) = lower(node_name);
+  if other = node_name then
+    raise exception 'node "%" is registered already', other
+      using errcode = 'duplicate_object', hint = format('To change its conninfo: UPDATE pgkeeper.node_info SET conninfo = ''...'' WHERE name = %L;', other);
+  elsif other is not null then
+    raise exception 'node "%" differs only in case from the registered node "%"', node_name, other
+      using errcode = 'duplicate_object', hint = 'synchronous_standby_names compares names ignoring case; choose another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.server_facts(conninfo text) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
+  own_wait integer := substring(conninfo from 'connect_timeout\s*=\s*''?(\d{1,4})')::integer;
+  answer   jsonb;
+begin
+  perform pg_advisory_xact_lock(token);
+  answer := pgkeeper.ask(conninfo, format($query$
+    select pg_catalog.json_build_object(
+      'identifier', (select c.system_identifier::text from pg_catalog.pg_control_system() c),
+      'in_recovery', pg_catalog.pg_is_in_recovery(),
+      'database', pg_catalog.current_database(),
+      'started', extract(epoch from pg_catalog.pg_postmaster_start_time())::text,
+      'port', pg_catalog.current_setting('port'),
+      'version', pg_catalog.current_setting('server_version_num')::integer,
+      'timeline', case when not pg_catalog.pg_is_in_recovery()
+        then ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::integer end,
+      'address', coalesce(pg_catalog.host(pg_catalog.inet_server_addr()) || ':' || pg_catalog.inet_server_port(), ''),
+      'sees_birth', exists (select from pg_catalog.pg_stat_activity a
+                            where a.backend_type = 'checkpointer' and a.backend_start is not null),
+      'may_keep', case when pg_catalog.to_regclass('pgkeeper_witness.kept') is null
+        then pg_catalog.has_database_privilege(pg_catalog.current_database(), 'create')
+        else pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'select')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'insert')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'update')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'delete') end,
+      'same_server', exists (select from pg_catalog.pg_locks l
+                             where l.locktype = 'advisory' and l.granted and l.pid = %s and l.objsubid = 1
+                               and ((l.classid::bigint << 32) | l.objid::bigint) = %s),
+      'receiver', (select pg_catalog.json_build_object('status', r.status, 'conninfo', r.conninfo)
+                   from pg_catalog.pg_stat_wal_receiver r))::text
+    $query$, pg_backend_pid(), token),
+    case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
+  if answer ->> 'failure' ~ 'authentication failed|no password supplied|pg_hba\.conf|does not exist|permission denied|not permitted' then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
+  elsif answer ? 'failure' then
+    raise exception 'the server does not answer: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
+  end if;
+  return (answer ->> 'answer')::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.refuse_beside_lost_node() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline timestamptz;
+  other    text;
+  there    text;
+  answer   jsonb;
+  held     integer := 0;
+begin
+  if (select count(*) <> 2 from pgkeeper.node_info) or exists (select from pgkeeper.witness_info) then
+    return;
+  end if;
+  select n.name, n.conninfo into other, there from pgkeeper.node_info n where not n.is_master;
+  begin
+    perform pgkeeper.check_streaming(other);
+  exception
+    when insufficient_privilege then
+      return; -- Who may not see it is not kept from it.
+    when object_not_in_prerequisite_state then
+      raise exception 'node "%" does not stream, and with a third voter the master would need its vote', other
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('Start it and try again. If it is lost, remove it first: SELECT pgkeeper.del_node(%L);', other);
+  end;
+  deadline := clock_timestamp() + interval '15 s'; -- more than lease_ttl, 10 s unless set
+  -- Without a worker here nobody votes, and nobody is fenced. A vote that comes too early is given back within milliseconds: one look could
+  -- meet it.
+  while pgkeeper.vote_holder() = pgkeeper.own_name() loop
+    answer := pgkeeper.ask(there, 'select pgkeeper.vote_holder()', 5000);
+    held := case when answer ->> 'answer' = pgkeeper.own_name() then held + 1 else 0 end;
+    exit when held = 3;
+    if clock_timestamp() >= deadline then
+      raise exception 'this master has not got the vote of node "%", and would need it with a third voter', other
+        using errcode = 'object_not_in_prerequisite_state',
+              detail = coalesce('It does not answer: ' || (answer ->> 'failure'), 'Its server streams and gives no vote.'),
+              hint = 'Run pgkeeper check, and try again when status shows two votes.';
+    end if;
+    perform pg_sleep(0.1);
+  end loop;
+end
+$$;
+
+create or replace function pgkeeper.check_standby_node(node_name text, conninfo text, facts jsonb) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other  record;
+  theirs jsonb;
+  ours   text;
+  -- Where the conninfo ended: '' = a socket. Debian gives 127.0.1.1 to the host's own name, which leads there from elsewhere too.
+  here   constant text := '^$|^127\.0\.0\.|^::1:';
+begin
+  if (facts ->> 'same_server')::boolean then
+    raise exception 'the conninfo leads to this server, which is the master "%"', (select n.name from pgkeeper.node_info n where n.is_master)
+      using errcode = 'duplicate_object', hint = 'Give the conninfo of the standby.';
+  elsif facts ->> 'identifier' is distinct from (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the server belongs to another cluster: its system identifier is %, here it is %',
+        facts ->> 'identifier', (select c.system_identifier from pg_control_system() c)
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Only physical standbys of this server can be nodes; make one with pg_basebackup.';
+  elsif not (facts ->> 'in_recovery')::boolean then
+    raise exception 'the server is not a standby: it has left recovery and takes writes'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make it a standby of this server (pg_rewind or pg_basebackup), then try again.';
+  elsif facts -> 'receiver' = 'null' then
+    raise exception 'the server is a standby but receives no WAL'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Set primary_conninfo there, with application_name=%s, and see its log.', node_name);
+  elsif facts #>> '{receiver,conninfo}' is null then
+    raise exception 'the user of the conninfo may not see under which name the standby streams'
+      using errcode = 'insufficient_privilege', hint = 'Grant that user pg_monitor (see deploy/grants.sql).';
+  elsif pgkeeper.receiver_name(facts #>> '{receiver,conninfo}') is distinct from node_name then
+    raise exception 'the server streams as "%", not as "%"', pgkeeper.receiver_name(facts #>> '{receiver,conninfo}'), node_name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Set application_name=%s in its primary_conninfo and reload it, or register it under the name it has.', node_name);
+  end if;
+  if facts ->> 'address' !~ here then
+    select n.conninfo into ours from pgkeeper.node_info n where n.is_master;
+    if pgkeeper.server_facts(ours) ->> 'address' ~ here then
+      raise exception 'this master is registered with a conninfo that leads here from this host only, and the standby is on another one'
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('First give it one that every host can use: UPDATE pgkeeper.node_info SET conninfo = ''host=ADDRESS ...'' WHERE name = %L;',
+                            (select n.name from pgkeeper.node_info n where n.is_master));
+    end if;
+  end if;
+  perform pgkeeper.check_streaming(node_name);
+  -- A server streams under one name only, so it can hide only behind a node that does not stream now: ask those.
+  for other in
+    select n.name, n.conninfo from pgkeeper.node_info n
+    where not n.is_master
+      and not exists (select from pg_stat_replication r where r.application_name = n.name and r.state = 'streaming')
+  loop
+    theirs := pgkeeper.ask(other.conninfo, 'select pg_catalog.json_build_object(''started'','
+      ' extract(epoch from pg_catalog.pg_postmaster_start_time())::text, ''port'', pg_catalog.current_setting(''port''))::text', 2000);
+    if (theirs ->> 'answer')::jsonb -> 'started' = facts -> 'started' and (theirs ->> 'answer')::jsonb -> 'port' = facts -> 'port' then
+      raise exception 'the server is registered already, as "%"', other.name
+        using errcode = 'duplicate_object', hint = format('Remove it under that name first: SELECT pgkeeper.del_node(%L);', other.name);
+    end if;
+  end loop;
+end
+$$;
+
+create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts     jsonb;
+  first     boolean;
+  own       text := nullif(current_setting('pg_keeper.node_name', true), '');
+  identity  text;
+  promotion uuid := gen_random_uuid();
+  logged    text := pgkeeper.hide_statement();
+  patience  timestamptz := clock_timestamp() + interval '7 s';
+  told      boolean := false;
+begin
+  perform pgkeeper.refuse_on_standby('add_node');
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches this one, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_node_name(node_name);
+  if exists (select from pgkeeper.wished_names(pgkeeper.sync_wish()) w where w.name = '*') then
+    raise exception 'synchronous_standby_names = ''*'' leaves open which nodes must have every commit'
+      using errcode = 'invalid_parameter_value', hint = 'List the names of the nodes in synchronous_standby_names, and reload.';
+  end if;
+  first := not exists (select from pgkeeper.node_info);
+  select c.system_identifier into identity from pgkeeper.cluster_state c;
+  if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the registry in this database is that of another cluster; it came with a restored dump or a copy'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
+  end if;
+
+  if first and own <> node_name then
+    raise exception 'this server is called "%" by its pg_keeper.node_name, not "%"', own, node_name
+      using errcode = 'invalid_parameter_value',
+            hint = 'Its worker goes by that name. Register it so, or change pg_keeper.node_name first, reload, and start its worker again.';
+  end if;
+
+  -- Another server under the name of a voter would count for both: its commits, and its vote.
+  if not first and exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
+                           where v ->> 'name' = node_name and v ->> 'conninfo' <> add_node.conninfo) then
+    raise exception 'node "%" was removed, and its old server is still a voter', node_name
+      using errcode = 'object_in_use',
+            hint = 'Try again in a moment. Where it stays so, the nodes that are left are no majority: start another one, or register this one under another name.';
+  end if;
+
+  facts := pgkeeper.server_facts(conninfo);
+  -- One that was just started, or lost its stream, tries again after wal_retrieve_retry_interval: 5 s unless somebody set it.
+  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < patience loop
+    if not told then
+      raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
+      told := true;
+    end if;
+    perform pg_sleep(0.2);
+    facts := pgkeeper.server_facts(conninfo);
+  end loop;
+  if first then
+    perform pgkeeper.check_first_node(facts);
+  else
+    perform pgkeeper.check_standby_node(node_name, conninfo, facts);
+    perform pgkeeper.refuse_beside_lost_node();
+  end if;
+  if facts ->> 'database' <> current_database() then
+    raise exception 'the conninfo leads to another database than the one the registry lives in, which is "%"', current_database()
+      using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
+  end if;
+
+  perform from pgkeeper.cluster_state c for update;
+  if first then
+    -- Of an earlier cluster, whose nodes were deleted: its witnesses would become voters of this one.
+    delete from pgkeeper.witness_info;
+    delete from pgkeeper.node_plan;
+  end if;
+  insert into pgkeeper.node_info (name, conninfo, is_master) values (node_name, add_node.conninfo, first);
+  perform pgkeeper.refresh_flags();
+  if first then
+    update pgkeeper.cluster_state c
+      set epoch = c.epoch + 1, promotion_id = promotion, system_identifier = facts ->> 'identifier',
+          promotions = jsonb_build_array(jsonb_build_object(
+            'timeline', ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int, 'id', promotion)),
+          master = node_name, voters = pgkeeper.registry_json();
+  end if;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node_name, 'node-added',
+           format('%s was registered as %s', node_name, case when first then 'master' else 'standby' end),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.add_witness(name text, conninfo text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts  jsonb;
+  logged text := pgkeeper.hide_statement();
+begin
+  perform pgkeeper.refuse_on_standby('add_witness');
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches the witness, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_node_name(name);
+  if (select count(*) < 2 from pgkeeper.node_info) then
+    raise exception 'a witness needs two nodes to decide between, and there % registered',
+        (select case count(*) when 0 then 'is none' else 'is one' end from pgkeeper.node_info)
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Register the standby first: SELECT pgkeeper.add_node(...). With one node and a witness, the loss of the witness would stop the node.';
+  end if;
+  perform pgkeeper.refuse_beside_lost_node();
+  facts := pgkeeper.server_facts(conninfo);
+  perform pgkeeper.check_witness(facts);
+
+  perform from pgkeeper.cluster_state c for update;
+  insert into pgkeeper.witness_info (name, conninfo, database, system_identifier, timeline, address)
+    values (add_witness.name, add_witness.conninfo, facts ->> 'database', facts ->> 'identifier', (facts ->> 'timeline')::integer,
+            facts ->> 'address');
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, add_witness.name, 'witness-added', format('%s was registered as witness', add_witness.name),
+           jsonb_build_object('version', c.version)
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.del_witness(name text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+begin
+  perform pgkeeper.refuse_on_standby('del_witness');
+  if name is null then
+    raise exception 'the witness to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name, as in pgkeeper.witness_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if not exists (select from pgkeeper.witness_info w where w.name = del_witness.name) then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  delete from pgkeeper.witness_info w where w.name = del_witness.name;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, del_witness.name, 'witness-removed', format('%s is no witness any more', del_witness.name),
+           jsonb_build_object('version', c.version)
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.remove_node(wanted_name text, wanted_seqno integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  node record;
+begin
+  perform pgkeeper.refuse_on_standby('del_node');
+  if wanted_name is null and wanted_seqno is null then
+    raise exception 'the node to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  -- Before any row is locked: the commit of a transaction that has locked one waits for standbys, which may be gone for long.
+  if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  select n.seqno, n.name, n.is_master into node
+    from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno
+    for update;
+  if not found then
+    return false;
+  -- Whom the workers keep counts as well: is_master may be wrong, by a hand that was let through.
+  elsif node.is_master or node.name = (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'node "%" is the master and cannot be removed', node.name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Make another node master first; to give up the registry altogether: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
+  end if;
+  delete from pgkeeper.node_info n where n.seqno = node.seqno;
+  delete from pgkeeper.node_state s where s.name = node.name;
+  delete from pgkeeper.node_plan p where p.name = node.name;
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node.name, 'node-removed', format('%s was removed from the registry', node.name),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.vote_holder() returns text
+language sql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+  select coalesce((select n.name from pgkeeper.node_info n
+                   where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+                   order by n.seqno limit 1),
+                  a.application_name)
+  from pg_locks l join pg_stat_activity a using (pid)
+  where l.locktype = 'advisory' and l.granted and l.mode = 'ExclusiveLock' and l.objsubid = 1
+    and ((l.classid::bigint << 32) | l.objid::bigint) = (select c.system_identifier from pg_control_system() c)
+  limit 1
+$$;
+
+create or replace function pgkeeper.worker_beside(node text) returns boolean
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select exists (select from pg_stat_activity a
+                 where a.application_name like 'pgk %'
+                   and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || node, 63) = a.application_name)
+$$;
+
+create or replace function pgkeeper.switchover(target text default null) returns bigint
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  other  record;
+  asked  bigint;
+begin
+  perform pgkeeper.refuse_on_standby('switchover');
+  if target is not null and pgkeeper.check_planned_node('switchover', target) then
+    raise exception 'switchover: "%" is the master already', target
+      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or nobody: then the best one is taken.';
+  end if;
+  select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
+  if state.master is null then
+    raise exception 'switchover: no node is registered'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register the master, then its standbys: SELECT pgkeeper.add_node(...).';
+  elsif (select count(*) < 2 from pgkeeper.node_info) then
+    raise exception 'switchover: there is no other node to hand over to'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register a standby: SELECT pgkeeper.add_node(...).';
+  end if;
+  select r.id, r.kind, r.state into other from pgkeeper.requests r where r.state in ('asked', 'running', 'handing-over');
+  if found then
+    raise exception 'switchover: another % is under way (request %, %)', other.kind, other.id, other.state
+      using errcode = 'object_not_in_prerequisite_state', hint = 'One at a time; pgkeeper.requests shows what becomes of it.';
+  end if;
+  if target is null and (select c.pause <> 'off' from pgkeeper.cluster_plan c) then
+    raise exception 'switchover: the cluster is paused, so no target is chosen by itself'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Name the target, or SELECT pgkeeper.resume() first.';
+  end if;
+  if not pgkeeper.worker_beside(state.master) then
+    raise exception 'switchover: no worker is seen beside the master "%"', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it is the one who hands over.';
+  end if;
+  insert into pgkeeper.requests (kind, target, epoch) values ('switchover', switchover.target, state.epoch) returning id into asked;
+  return asked;
+end
+$$;
+
+create or replace function pgkeeper.pause() returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  before text;
+begin
+  perform pgkeeper.refuse_on_standby('pause');
+  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
+  if state.master is null then
+    raise exception 'pause: no node is registered, so there is nothing to pause'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register the master, then its standbys: SELECT pgkeeper.add_node(...).';
+  end if;
+  select c.pause into strict before from pgkeeper.cluster_plan c;
+  if before = 'on' then
+    return false;
+  end if;
+  update pgkeeper.cluster_plan c set pause = 'on';
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (state.epoch, state.master, 'paused', 'the cluster was paused: nobody is promoted or fenced by itself');
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.resume(master_is_down boolean default false) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  before text;
+  plan   record;
+begin
+  if master_is_down is null then
+    raise exception 'resume: master_is_down must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  select c.pause into strict before from pgkeeper.cluster_plan c;
+  if before = 'off' then
+    return false;
+  end if;
+  if not pg_is_in_recovery() then
+    perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+    perform from pgkeeper.cluster_state c for update;
+    update pgkeeper.cluster_plan c set pause = 'ending' where c.pause = 'on';
+    return true;
+  end if;
+  select c.master, c.sync_needed, c.version, n.conninfo into strict state
+    from pgkeeper.cluster_state c join pgkeeper.node_info n on n.name = c.master;
+  if pgkeeper.indirect_polling(state.conninfo) then
+    perform pgkeeper.refuse_on_standby('resume');
+  elsif state.sync_needed = 0 and not master_is_down then
+    raise exception 'resume: the master "%" does not answer, and as synchronous replication is not in force it may still acknowledge commits',
+        state.master
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'A paused master is not fenced when it is cut off. Make sure that it is down, then: SELECT pgkeeper.resume(master_is_down => true).';
+  end if;
+  select p.maintenance, coalesce(p.priority, nullif(current_setting('pg_keeper.priority', true), '')::int, 1) = 0 as is_last into plan
+    from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name where n.name = pgkeeper.own_name();
+  if plan.maintenance or plan.is_last then
+    raise exception 'resume: "%" %, so it cannot take the place of the master', pgkeeper.own_name(),
+        case when plan.maintenance then 'is in maintenance' else 'has priority 0' end
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'The pause ends for the node on which this is run. Run it on the best standby: pgkeeper explain names it.';
+  end if;
+  perform pg_advisory_lock_shared(1885825904, (state.version % 2147483647)::int);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_maintenance(node text, "on" boolean, accept_no_candidate boolean default false) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  is_master boolean;
+  epoch     bigint;
+begin
+  perform pgkeeper.refuse_on_standby('set_maintenance');
+  is_master := pgkeeper.check_planned_node('set_maintenance', node);
+  if "on" is null or accept_no_candidate is null then
+    raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
+    return false;
+  end if;
+  if "on" and is_master then
+    raise exception 'set_maintenance: "%" is the master', node
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
+  elsif "on" and not accept_no_candidate and not pgkeeper.candidate_beside(node) then
+    raise exception 'set_maintenance: "%" is the last node that could replace the master', node
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
+                                     where p.maintenance and not n.is_master and n.name <> node)
+                        then 'End the maintenance of another node first. ' else '' end
+                   || format('To go on though nobody could replace the master meanwhile: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+  end if;
+  insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
+    on conflict (name) do update set maintenance = excluded.maintenance;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, case when "on" then 'maintenance-begun' else 'maintenance-ended' end,
+            case when "on" then format('%s is in maintenance: no candidate, its server is left as it is', node)
+                 else format('maintenance of %s is over', node) end);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_priority(node text, priority integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  epoch bigint;
+begin
+  perform pgkeeper.refuse_on_standby('set_priority');
+  perform pgkeeper.check_planned_node('set_priority', node);
+  if priority not between 0 and 1000000 then
+    raise exception 'set_priority: % is out of range', priority
+      using errcode = 'invalid_parameter_value', hint = 'Give 0 (never master) to 1000000, the higher is preferred; NULL: the setting of that server counts.';
+  end if;
+  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if (select p.priority from pgkeeper.node_plan p where p.name = node) is not distinct from set_priority.priority then
+    return false;
+  end if;
+  insert into pgkeeper.node_plan as p (name, priority) values (node, set_priority.priority)
+    on conflict (name) do update set priority = excluded.priority;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, 'priority-set',
+            case when priority is null then format('the setting of %s is its priority again', node)
+                 else format('priority of %s is %s', node, priority) end);
+  if priority = 0 and not pgkeeper.candidate_beside(null) then
+    raise warning 'nobody could replace the master now'
+      using hint = format('To let "%s" do it: SELECT pgkeeper.set_priority(%L, NULL).', node, node);
+  end if;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.node_info_changed() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if tg_table_name in ('node_info', 'witness_info') then
+    perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
+  return null;
+end
+$$;
+
+create or replace view pgkeeper.status as
+  select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
+  from (
+  select n.seqno,
+         n.name,
+         case when n.is_master then 'master' else 'standby' end as role,
+         coalesce(worker.state, 'unreachable') as state,
+         n.is_nextmaster,
+         n.is_sync,
+         case when n.name = here.name or stream.state = 'streaming' then here.timeline end as timeline,
+         case when n.name = here.name then here.lsn else stream.replay_lsn end as lsn,
+         case when n.name = here.name then here.lag_bytes
+              when stream.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.lsn, stream.replay_lsn), 0)::bigint end as lag_bytes,
+         known.since,
+         case when n.name = here.name then pgkeeper.vote_holder() end as lease
+  from pgkeeper.node_info n
+  cross join (select pgkeeper.own_name() as name, p.timeline, p.lsn, p.lag_bytes
+              from pgkeeper.own_position() p offset 0) here
+  left join lateral (
+    select pg_catalog.split_part(a.application_name, ' ', 2) as state
+    from pg_catalog.pg_stat_activity a
+    where a.application_name like 'pgk %'
+      and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+    order by a.backend_start desc
+    limit 1) worker on true
+  left join lateral (
+    select r.state, r.replay_lsn
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not pg_catalog.pg_is_in_recovery()
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) stream on true
+  left join pgkeeper.node_state known on known.name = n.name and known.state = coalesce(worker.state, 'unreachable')
+  union all
+  select w.seqno, w.name, 'witness' as role, 'witness' as state, false as is_nextmaster, false as is_sync, null::integer as timeline,
+         null::pg_lsn as lsn, null::bigint as lag_bytes, null::timestamptz as since, null::text as lease
+  from pgkeeper.witness_info w) s
+  order by s.seqno;
+
+drop function pgkeeper.begin_change(text, text);
+
+drop function pgkeeper.repeat_in_own_session(text);
+
+drop function pgkeeper.check_conninfo(text, text);
+
+drop function pgkeeper.conninfo_problem(text);
+
+drop function pgkeeper.conninfo_keywords(text);
+
+drop function pgkeeper.uri_decoded(text);
+
+drop function pgkeeper.setting_quantity(text);
+
+comment on table pgkeeper.node_info is
+  'The nodes of the cluster. Change it through pgkeeper.add_node and pgkeeper.del_node; of a row only conninfo may be updated, by the owner; what it leads to is checked by nobody.';

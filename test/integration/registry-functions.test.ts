@@ -64,10 +64,10 @@ describe('the first node', { concurrency: false }, () => {
     );
     await target(withKeywords(secret, { dbname: 'elsewhere' }), /database "\*\*\*" does not exist/);
     await target(withKeywords(secret, { user: 'nobody-known' }), /refuses the connection: .*"\*\*\*"/);
-    await target('host=127.0.0.1 password=hush hush', /does not accept the connection string/);
-    await target(`host=127.0.0.1 password='hush`, /does not accept the connection string/);
-    await target('postgresql://secretive:hush@127.0.0.1:99999/postgres', /does not answer: /);
-    await target('hush', /does not accept the connection string/);
+    await target('host=127.0.0.1 password=hush hush', /it has a syntax error/);
+    await target(`host=127.0.0.1 password='hush`, /it has a syntax error/);
+    await target('postgresql://secretive:hush@127.0.0.1:99999/postgres', /invalid port number$/);
+    await target('hush', /it has a syntax error/);
   });
 
   test('must be the server add_node runs on', async () => {
@@ -263,12 +263,12 @@ describe('is_sync and is_nextmaster', { concurrency: false }, () => {
     assert.equal(await servers.del(99), false);
   });
 
-  test('* is refused, because it leaves open which nodes must have every commit', async () => {
-    await servers.master.changeSettings({ synchronous_standby_names: '*' });
+  test('* names every node', async () => {
+    await servers.master.changeSettings({ synchronous_standby_names: 'FIRST 1 (n3, *)' });
     await servers.del('n3');
-    await servers.refused(add('n3', conninfo('n3')), /^synchronous_standby_names = '\*' leaves open/);
-    await servers.master.changeSettings({ synchronous_standby_names: '' });
     await servers.add('n3', conninfo('n3'));
+    assert.deepEqual(await flags(), { sync: ['n2', 'n3'], next: ['n3'] });
+    await servers.master.changeSettings({ synchronous_standby_names: '' });
   });
 
   test('move on when the next master is removed, and end with the last standby', async () => {

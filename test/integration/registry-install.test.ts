@@ -87,6 +87,24 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await sql('by_migration', rows), await sql('by_extension', rows));
   });
 
+  test('both ways make the same objects whatever the defaults of the database are', async (context) => {
+    const defaults = `standard_conforming_strings = off; backslash_quote = off; array_nulls = off; transform_null_equals = on;
+      default_transaction_isolation = serializable; session_replication_role = replica; plpgsql.extra_errors = 'all'`;
+    const ways: Record<string, (database: string) => Promise<unknown>> = {
+      migration: async (database) => done(await migrateUp({ connection: connection(database) })),
+      extension: (database) => sql(database, 'create extension pg_keeper cascade'),
+    };
+    if (!needsExtension(context)) return;
+    for (const [way, install] of Object.entries(ways)) {
+      const database = await newDatabase(`unusual_${way}`);
+      for (const setting of defaults.split(';'))
+        await server.query(`alter database ${database} set ${setting}`);
+      await install(database);
+      await server.query(`alter database ${database} reset all`);
+      assert.deepEqual(await catalogOf(server, database), await catalogOf(server, 'by_extension'), way);
+    }
+  });
+
   test('every object of the schema belongs to the extension', async (context) => {
     if (!needsExtension(context)) return;
     const strays = await sql<{ object: string }>(

@@ -103,7 +103,7 @@ describe('the tables refuse', { concurrency: false }, () => {
 
 describe('every change', { concurrency: false }, () => {
   const rename = (to: string) =>
-    `update pgkeeper.node_info set conninfo = 'password=hush ${to}' where name = 'n3'`;
+    `update pgkeeper.node_info set conninfo = 'password=hush host=${to}' where name = 'n3'`;
 
   for (const [what, statements, raised] of [
     ['an update', [rename('a')], 1],

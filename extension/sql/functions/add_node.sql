@@ -18,8 +18,12 @@ declare
   logged    text := pgkeeper.hide_statement();
   patience  timestamptz := clock_timestamp() + interval '7 s';
   told      boolean := false;
+  done      text;
 begin
-  perform pgkeeper.refuse_on_standby('add_node');
+  done := pgkeeper.begin_change('add_node', conninfo);
+  if done is not null then
+    return done::boolean;
+  end if;
   if conninfo is null or btrim(conninfo) = '' then
     raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
       using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
@@ -27,10 +31,7 @@ begin
   end if;
   lock table pgkeeper.node_info in share update exclusive mode;
   perform pgkeeper.check_node_name(node_name);
-  if exists (select from pgkeeper.wished_names(pgkeeper.sync_wish()) w where w.name = '*') then
-    raise exception 'synchronous_standby_names = ''*'' leaves open which nodes must have every commit'
-      using errcode = 'invalid_parameter_value', hint = 'List the names of the nodes in synchronous_standby_names, and reload.';
-  end if;
+  perform pgkeeper.check_conninfo(node_name, conninfo);
   first := not exists (select from pgkeeper.node_info);
   select c.system_identifier into identity from pgkeeper.cluster_state c;
   if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then

@@ -10,8 +10,12 @@ as $$
 declare
   facts  jsonb;
   logged text := pgkeeper.hide_statement();
+  done   text;
 begin
-  perform pgkeeper.refuse_on_standby('add_witness');
+  done := pgkeeper.begin_change('add_witness', null);
+  if done is not null then
+    return done::boolean;
+  end if;
   if conninfo is null or btrim(conninfo) = '' then
     raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
       using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
@@ -19,6 +23,7 @@ begin
   end if;
   lock table pgkeeper.node_info in share update exclusive mode;
   perform pgkeeper.check_node_name(name);
+  perform pgkeeper.check_conninfo(name, conninfo);
   if (select count(*) < 2 from pgkeeper.node_info) then
     raise exception 'a witness needs two nodes to decide between, and there % registered',
         (select case count(*) when 0 then 'is none' else 'is one' end from pgkeeper.node_info)

@@ -1,5 +1,5 @@
--- Asks a server one query that gives one text, from this very session. Gives {"answer": text} or {"failure": reason}; it does
--- not raise for anything that is wrong with the other server.
+-- Asks a server one query that gives one text, from this very session. Gives {"answer": text} or {"failure": reason}, with
+-- "refused": true if the server itself has refused the connection. It does not raise for anything that is wrong with that server.
 -- Bound: before PostgreSQL 16 dblink waits for a connection connect_timeout long, in whole seconds, at least 2, for each address the
 -- host name has. From 16 on dblink ignores connect_timeout, and only a cancel ends the wait: statement_timeout of this session
 -- (a cancel after the deadline is taken as "no answer"), or ask_through_loopback.
@@ -7,6 +7,8 @@
 create function pgkeeper.ask_directly(conninfo text, query text, timeout_ms integer) returns jsonb
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+set exit_on_error = off
 as $$
 declare
   deadline timestamptz := clock_timestamp() + timeout_ms * interval '1 ms';
@@ -15,9 +17,10 @@ declare
   failure  text;
   state    text;
   detail   text;
+  refused  boolean;
 begin
   begin
-    perform set_config('lc_messages', 'C', true); -- connection_failure knows libpq's words in English only
+    perform set_config('lc_messages', 'C', true); -- in another language connection_failure withholds libpq's own reasons
   exception when insufficient_privilege then
     null;
   end;
@@ -29,13 +32,15 @@ begin
       raise; -- dblink is missing here
     when others then
       get stacked diagnostics state = returned_sqlstate, detail = pg_exception_detail;
+      -- In every language a server's message follows its severity, a colon and two blanks. fe_sendauth is not translated.
+      refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
       failure := case
         when link is null then pgkeeper.connection_failure(state, detail)
         when state like '08%' then 'the connection was lost or gave no answer in time'
         else 'the server answered with an error, SQLSTATE ' || state end;
   end;
   perform pgkeeper.link_close(link);
-  return jsonb_strip_nulls(jsonb_build_object('answer', answer, 'failure', failure));
+  return jsonb_strip_nulls(jsonb_build_object('answer', answer, 'failure', failure, 'refused', nullif(refused, false)));
 exception when query_canceled then
   perform pgkeeper.link_close(link);
   if clock_timestamp() < deadline then

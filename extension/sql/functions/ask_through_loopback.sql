@@ -6,6 +6,7 @@
 create function pgkeeper.ask_through_loopback(conninfo text, query text, timeout_ms integer) returns jsonb
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set exit_on_error = off
 as $$
 declare
   deadline timestamptz := clock_timestamp() + (timeout_ms + 500) * interval '1 ms';
@@ -20,10 +21,9 @@ begin
       link := pgkeeper.link_open(here);
       answer := pgkeeper.link_answer(link, format(
         'select (has_function_privilege(''pgkeeper.ask_directly(text,text,integer)'', ''execute'')'
-        ' and set_config(''statement_timeout'', %L, false) is not null'
         ' and set_config(''pg_keeper.asked_conninfo'', %L, false) is not null'
         ' and set_config(''pg_keeper.asked_query'', %L, false) is not null)::text',
-        timeout_ms, conninfo, query), deadline);
+        conninfo, query), deadline);
       exit when answer = 'true';
       perform pgkeeper.link_close(link);
     exception
@@ -41,8 +41,9 @@ begin
   asked_at := clock_timestamp();
   begin
     answer := pgkeeper.link_answer(link, format(
-      'select pgkeeper.ask_directly(current_setting(''pg_keeper.asked_conninfo''), current_setting(''pg_keeper.asked_query''), %s)::text',
-      greatest(timeout_ms - 50, 1)), deadline);
+      'set local statement_timeout = %s;'
+      ' select pgkeeper.ask_directly(current_setting(''pg_keeper.asked_conninfo''), current_setting(''pg_keeper.asked_query''), %s)::text',
+      timeout_ms, greatest(timeout_ms - 50, 1)), deadline);
   exception
     when query_canceled or others then
       -- That session's own statement_timeout comes here under the same SQLSTATE as a cancel of this session.

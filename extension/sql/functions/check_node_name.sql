@@ -17,16 +17,16 @@ begin
   elsif node_name !~ '^[ -~]+$' then
     raise exception 'node_name may hold printable ASCII characters only'
       using errcode = 'invalid_parameter_value', hint = 'PostgreSQL replaces other characters in application_name, so the standby could not be recognised.';
-  elsif node_name = '*' or lower(node_name) = 'pgkeeper_hold' then
+  elsif node_name = '*' or lower(node_name collate "C") = 'pgkeeper_hold' then
     raise exception 'node_name "%" is reserved', node_name
       using errcode = 'reserved_name', hint = 'It has a meaning of its own in synchronous_standby_names.';
   end if;
-  select w.name into other from pgkeeper.witness_info w where lower(w.name) = lower(node_name);
+  select w.name into other from pgkeeper.witness_info w where lower(w.name collate "C") = lower(node_name collate "C");
   if found then
     raise exception 'witness "%" is registered already', other
       using errcode = 'duplicate_object', hint = 'Nodes and witnesses share their names; choose another one, or remove it: pgkeeper.del_witness.';
   end if;
-  select n.name into other from pgkeeper.node_info n where lower(n.name) = lower(node_name);
+  select n.name into other from pgkeeper.node_info n where lower(n.name collate "C") = lower(node_name collate "C");
   if other = node_name then
     raise exception 'node "%" is registered already', other
       using errcode = 'duplicate_object', hint = format('To change its conninfo: UPDATE pgkeeper.node_info SET conninfo = ''...'' WHERE name = %L;', other);

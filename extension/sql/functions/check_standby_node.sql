@@ -3,6 +3,7 @@
 create function pgkeeper.check_standby_node(node_name text, conninfo text, facts jsonb) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
 as $$
 declare
   other  record;

@@ -5,6 +5,7 @@
 create function pgkeeper.conninfo_default(conninfo text, keyword text, value text) returns text
 language plpgsql immutable
 set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
 as $$
 declare
   part text[];

@@ -7,8 +7,13 @@ set search_path = pg_catalog, pg_temp
 set lock_timeout = '60s'
 set pg_keeper.edit_node_info = 'on'
 as $$
+declare
+  done text;
 begin
-  perform pgkeeper.refuse_on_standby('del_witness');
+  done := pgkeeper.begin_change('del_witness', null);
+  if done is not null then
+    return done::boolean;
+  end if;
   if name is null then
     raise exception 'the witness to remove must not be NULL'
       using errcode = 'null_value_not_allowed', hint = 'Give its name, as in pgkeeper.witness_info.';

@@ -5,6 +5,7 @@
 create function pgkeeper.hide_statement() returns text
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set exit_on_error = off
 as $$
 declare
   before text := current_setting('log_min_error_statement');

@@ -7,7 +7,7 @@ as $$
 declare
   state record;
 begin
-  if signal is null or upper(signal) not in ('SIGUSR1', 'SIGUSR2') then
+  if signal is null or upper(signal collate "C") not in ('SIGUSR1', 'SIGUSR2') then
     raise exception 'unknown signal %', coalesce(quote_literal(left(signal, 63)), 'NULL')
       using errcode = 'invalid_parameter_value', hint = 'Allowed are ''SIGUSR1'' and ''SIGUSR2''; both tell every worker to read again now.';
   end if;

@@ -1,29 +1,41 @@
--- Sends one query that gives one text and waits for the answer until the deadline, never longer: a plain dblink() would wait
--- for a frozen server for ever. The waits between looks grow from 1 to 20 ms.
+-- Sends statements whose last one gives one text, and waits for that answer until the deadline. A plain dblink()
+-- would wait for a frozen server for ever. The pauses between polls grow from 1 to 20 ms.
+-- The defaults of the other server and role are overridden first: a standby refuses serializable transactions,
+-- and a short timeout would look like a dead server. SET LOCAL leaves nothing behind in a connection pooler.
 
 create function pgkeeper.link_answer(link text, query text, deadline timestamptz) returns text
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-  dblink text := pgkeeper.dblink_schema();
-  pause  double precision := 0.001;
-  busy   integer;
-  answer text;
+  dblink  text := pgkeeper.dblink_schema();
+  left_ms bigint := greatest(extract(epoch from deadline - clock_timestamp()) * 1000, 0);
+  pause   double precision := 0.001;
+  busy    integer;
+  result  text;
+  results bigint;
+  answer  text;
 begin
-  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, query;
+  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, format(
+    'set transaction isolation level read committed; set local statement_timeout = %s; set local lock_timeout = 0;'
+    ' set local search_path = pg_catalog, pg_temp; set local exit_on_error = off; set local jit = off;'
+    ' select case when current_setting(''transaction_timeout'', true) <> ''0'' then set_config(''transaction_timeout'', ''0'', true) end; %s',
+    least(left_ms + 1000, 2147483647), query);
+  -- One result for each statement. The connection takes no other query until an empty result has been read.
   loop
     execute format('select %s.dblink_is_busy($1)', dblink) into busy using link;
-    exit when busy = 0;
-    if clock_timestamp() >= deadline then
+    if busy = 0 then
+      execute format('select count(*), min(a.answer) from %s.dblink_get_result($1) as a(answer text)', dblink)
+        into results, result using link;
+      exit when results = 0;
+      answer := result;
+    elsif clock_timestamp() >= deadline then
       raise exception 'no answer in time' using errcode = 'connection_failure';
+    else
+      perform pg_sleep(pause);
+      pause := least(pause * 1.5, 0.02);
     end if;
-    perform pg_sleep(pause);
-    pause := least(pause * 1.5, 0.02);
   end loop;
-  execute format('select a.answer from %s.dblink_get_result($1) as a(answer text)', dblink) into answer using link;
-  -- Until it has said that there is nothing more, the connection takes no other query.
-  execute format('select a.answer from %s.dblink_get_result($1) as a(answer text)', dblink) using link;
   return answer;
 end
 $$;

@@ -3,6 +3,7 @@
 create function pgkeeper.link_close(link text) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set exit_on_error = off
 as $$
 begin
   execute format('select %s.dblink_disconnect($1)', pgkeeper.dblink_schema()) using link;

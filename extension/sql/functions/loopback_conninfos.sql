@@ -5,6 +5,7 @@
 create function pgkeeper.loopback_conninfos(conninfo text) returns setof text
 language plpgsql stable
 set search_path = pg_catalog, pg_temp
+set exit_on_error = off
 as $$
 declare
   ways   text[];
@@ -31,6 +32,13 @@ begin
     there := pgkeeper.conninfo_override(there, 'port', current_setting('port'));
     there := pgkeeper.conninfo_override(there, 'target_session_attrs', 'any');
     there := pgkeeper.conninfo_override(there, 'sslmode', 'prefer');
+    -- libpq refuses these two beside sslmode=prefer. An older libpq does not know sslnegotiation.
+    if there like '%sslrootcert%system%' then
+      there := pgkeeper.conninfo_override(there, 'sslrootcert', '');
+    end if;
+    if there like '%sslnegotiation%' then
+      there := pgkeeper.conninfo_override(there, 'sslnegotiation', 'postgres');
+    end if;
     there := pgkeeper.conninfo_override(there, 'dbname', current_database());
     continue when there is null;
     foreach host in array array[folder, coalesce(host(inet_server_addr()), '127.0.0.1')] loop

@@ -8,8 +8,12 @@ as $$
 declare
   state  record;
   before text;
+  done   text;
 begin
-  perform pgkeeper.refuse_on_standby('pause');
+  done := pgkeeper.begin_change('pause', null);
+  if done is not null then
+    return done::boolean;
+  end if;
   perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
   select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
   if state.master is null then

@@ -4,6 +4,7 @@
 create function pgkeeper.refuse_beside_lost_node() returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set exit_on_error = off
 as $$
 declare
   deadline timestamptz;

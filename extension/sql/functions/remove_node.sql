@@ -9,8 +9,12 @@ set pg_keeper.edit_node_info = 'on'
 as $$
 declare
   node record;
+  done text;
 begin
-  perform pgkeeper.refuse_on_standby('del_node');
+  done := pgkeeper.begin_change('del_node', null);
+  if done is not null then
+    return done::boolean;
+  end if;
   if wanted_name is null and wanted_seqno is null then
     raise exception 'the node to remove must not be NULL'
       using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';

@@ -12,6 +12,7 @@ declare
   state  record;
   before text;
   plan   record;
+  done   text;
 begin
   if master_is_down is null then
     raise exception 'resume: master_is_down must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
@@ -21,6 +22,10 @@ begin
     return false;
   end if;
   if not pg_is_in_recovery() then
+    done := pgkeeper.begin_change('resume', null);
+    if done is not null then
+      return done::boolean;
+    end if;
     perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
     perform from pgkeeper.cluster_state c for update;
     update pgkeeper.cluster_plan c set pause = 'ending' where c.pause = 'on';
@@ -36,7 +41,7 @@ begin
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'A paused master is not fenced when it is cut off. Make sure that it is down, then: SELECT pgkeeper.resume(master_is_down => true).';
   end if;
-  select p.maintenance, coalesce(p.priority, nullif(current_setting('pg_keeper.priority', true), '')::int, 1) = 0 as is_last into plan
+  select p.maintenance, coalesce(p.priority, round((pgkeeper.setting_quantity('pg_keeper.priority')).amount), 1) = 0 as is_last into plan
     from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name where n.name = pgkeeper.own_name();
   if plan.maintenance or plan.is_last then
     raise exception 'resume: "%" %, so it cannot take the place of the master', pgkeeper.own_name(),

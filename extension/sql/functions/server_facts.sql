@@ -4,6 +4,7 @@
 create function pgkeeper.server_facts(conninfo text) returns jsonb
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
 as $$
 declare
   token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
@@ -30,6 +31,7 @@ begin
           and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'insert')
           and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'update')
           and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'delete') end,
+      'by_gss', (select g.gss_authenticated from pg_catalog.pg_stat_gssapi g where g.pid = pg_catalog.pg_backend_pid()),
       'same_server', exists (select from pg_catalog.pg_locks l
                              where l.locktype = 'advisory' and l.granted and l.pid = %s and l.objsubid = 1
                                and ((l.classid::bigint << 32) | l.objid::bigint) = %s),
@@ -37,7 +39,7 @@ begin
                    from pg_catalog.pg_stat_wal_receiver r))::text
     $query$, pg_backend_pid(), token),
     case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
-  if answer ->> 'failure' ~ 'authentication failed|no password supplied|pg_hba\.conf|does not exist|permission denied|not permitted' then
+  if answer ? 'refused' then
     raise exception 'the server refuses the connection: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
@@ -45,6 +47,9 @@ begin
     raise exception 'the server does not answer: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
+  elsif (answer ->> 'answer')::jsonb -> 'by_gss' = 'true' then
+    raise exception 'the server authenticates this conninfo by GSS, which the workers do not support'
+      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, let this user in by scram-sha-256 or cert.';
   end if;
   return (answer ->> 'answer')::jsonb;
 end

@@ -9,8 +9,12 @@ as $$
 declare
   is_master boolean;
   epoch     bigint;
+  done      text;
 begin
-  perform pgkeeper.refuse_on_standby('set_maintenance');
+  done := pgkeeper.begin_change('set_maintenance', null);
+  if done is not null then
+    return done::boolean;
+  end if;
   is_master := pgkeeper.check_planned_node('set_maintenance', node);
   if "on" is null or accept_no_candidate is null then
     raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end

@@ -8,8 +8,12 @@ set lock_timeout = '10s'
 as $$
 declare
   epoch bigint;
+  done  text;
 begin
-  perform pgkeeper.refuse_on_standby('set_priority');
+  done := pgkeeper.begin_change('set_priority', null);
+  if done is not null then
+    return done::boolean;
+  end if;
   perform pgkeeper.check_planned_node('set_priority', node);
   if priority not between 0 and 1000000 then
     raise exception 'set_priority: % is out of range', priority

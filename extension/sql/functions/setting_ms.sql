@@ -7,14 +7,10 @@ language plpgsql stable
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-  part text[] := regexp_match(btrim(current_setting(setting, true)), '^(\d{1,12}(?:\.\d{0,9})?|\.\d{1,9})\s*(us|ms|s|min|h|d)?$');
-  ms   numeric;
+  ms numeric := (select q.amount * case q.unit when 'us' then 0.001 when 'ms' then 1 when 's' then 1000 when '' then 1000
+                                               when 'min' then 60000 when 'h' then 3600000 when 'd' then 86400000 end
+                 from pgkeeper.setting_quantity(setting) q);
 begin
-  if part is null then
-    return fallback_ms;
-  end if;
-  ms := part[1]::numeric * case part[2] when 'us' then 0.001 when 'ms' then 1 when 'min' then 60000 when 'h' then 3600000
-                                        when 'd' then 86400000 else 1000 end;
   return case when ms between 1 and 2147483647 then round(ms)::integer else fallback_ms end;
 end
 $$;

@@ -11,8 +11,12 @@ declare
   state  record;
   other  record;
   asked  bigint;
+  done   text;
 begin
-  perform pgkeeper.refuse_on_standby('switchover');
+  done := pgkeeper.begin_change('switchover', null);
+  if done is not null then
+    return done::bigint;
+  end if;
   if target is not null and pgkeeper.check_planned_node('switchover', target) then
     raise exception 'switchover: "%" is the master already', target
       using errcode = 'invalid_parameter_value', hint = 'Name a standby, or nobody: then the best one is taken.';

@@ -1,4 +1,5 @@
 -- Is the worker of that node seen from this server? By its session here, in a name cut at 63 bytes.
+-- Any role can choose that name, so only the current role and members of pg_monitor count, as in src/postgres/worker-role.ts.
 
 create function pgkeeper.worker_beside(node text) returns boolean
 language sql stable
@@ -6,6 +7,7 @@ set search_path = pg_catalog, pg_temp
 as $$
   select exists (select from pg_stat_activity a
                  where a.application_name like 'pgk %'
+                   and (pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member'))
                    and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || node, 63) = a.application_name)
 $$;
 

@@ -8,6 +8,10 @@ as $$
 begin
   if tg_table_name in ('node_info', 'witness_info') then
     perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
+    -- Only a changed conninfo is judged: rows that an earlier release has stored must stay usable and restorable.
+    if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
+      perform pgkeeper.check_conninfo(new.name, new.conninfo);
+    end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
   update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);

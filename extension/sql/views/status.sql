@@ -1,6 +1,6 @@
 -- The cluster as this server knows it, without asking anybody, so it works on an isolated standby too. What this server cannot know is NULL.
 --   state      what the node's worker says of itself in the application_name of its session here ('pgk STATE NAME', cut at 63
---              bytes); no session: unreachable, seen from here
+--              bytes), if its role is a worker's; no session: unreachable, seen from here
 --   timeline, lsn, lag_bytes   this server: measured now; on the master also its streaming standbys (replayed position)
 --   since      since when the state holds, if it is the one last reported to the master
 --   lease      whose worker holds this server's vote; for this server's row only
@@ -30,6 +30,7 @@ create view pgkeeper.status as
     select pg_catalog.split_part(a.application_name, ' ', 2) as state
     from pg_catalog.pg_stat_activity a
     where a.application_name like 'pgk %'
+      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member'))
       and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
     order by a.backend_start desc
     limit 1) worker on true

@@ -1,0 +1,42 @@
+-- The first step of every function that changes the registry. It makes the change independent of the
+-- defaults of the server, the database and the role:
+--   default_transaction_isolation  above READ COMMITTED, any write of a worker meanwhile is a serialization failure
+--   default_transaction_read_only  is obeyed only if the client has set it
+--   session_replication_role       "replica" would skip the triggers that tell the workers
+-- Returns NULL if the caller is to make the change. Otherwise a second session has made it, with this result.
+
+create function pgkeeper.begin_change(what text, conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  read_only boolean := current_setting('transaction_read_only')::boolean;
+  answer    text;
+begin
+  perform pgkeeper.refuse_on_standby(what);
+  if (case when read_only
+           then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
+           else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then
+    answer := pgkeeper.repeat_in_own_session(conninfo);
+  end if;
+  if answer is not null then
+    return answer;
+  elsif read_only then
+    raise exception '% writes, and this transaction is read-only', what
+      using errcode = 'read_only_sql_transaction', hint = 'Run SET default_transaction_read_only = off; then try again.';
+  elsif current_setting('session_replication_role') = 'replica' then
+    begin
+      perform set_config('session_replication_role', 'origin', true);
+    exception when insufficient_privilege then
+      raise exception '% needs the triggers of the registry, and session_replication_role = replica turns them off', what
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('As a superuser: ALTER ROLE %I SET session_replication_role = origin; then connect again.', session_user);
+    end;
+  end if;
+  return null;
+end
+$$;
+
+comment on function pgkeeper.begin_change(text, text) is
+  'Prepares a change of the registry; a result other than NULL is that of a second session, which has made the change.';
