@@ -8,7 +8,7 @@ import { messageOf } from '../core/error-text.js';
 import type { LostWal } from '../core/events.js';
 import { tellingOf } from '../core/own-server/rejoin.js';
 import { isOtherHistory } from '../core/ranking.js';
-import type { ReasonRecord } from '../core/reasons.js';
+import { type Note, sentence } from '../core/reasons.js';
 import type { Observation, Voter } from '../core/types.js';
 import { ballotOf, ballotText } from '../core/votes/ballot.js';
 import { followConninfo } from '../core/watch/following.js';
@@ -64,14 +64,26 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   const source = await sourceOf(settings, dataDirectory, options);
   const theirs = await sourceLook(source);
   refuseForeign(dataDirectory, theirs);
-  const control = controlOf(settings, dataDirectory);
+  const notes: Note[] = [];
+  const onNote = (note: Note) => {
+    notes.push(note);
+    say(sentence(note));
+  };
+  const control = controlOf(settings, dataDirectory, onNote);
   const started = performance.now();
-  const { detail, lost } = await bringBack(control, settings, source, theirs, options);
+  const { detail, lost } = await bringBack(control, settings, source, theirs, { ...options, onNote }).catch(
+    async (error: unknown) => {
+      // A gap in the archive is reported only once.
+      if (notes.length > 0) await tellMaster(source, settings.nodeName, theirs, notes);
+      throw error;
+    },
+  );
   const { host, port } = targetOf(source);
   const tookMs = Math.round(performance.now() - started);
   say(`${settings.nodeName}: ${detail}`);
   if (lost !== null) say(lostSentence(lost));
   await tellMaster(source, settings.nodeName, theirs, [
+    ...notes,
     ...(lost === null ? [] : [tellingOf(lost)]),
     { code: 'rejoined', details: { tookMs, detail } },
   ]);
@@ -125,7 +137,7 @@ async function tellMaster(
   source: string,
   node: string,
   { observation }: Past,
-  records: readonly Pick<ReasonRecord, 'code' | 'details'>[],
+  records: readonly Note[],
 ): Promise<void> {
   const { registry } = observation;
   if (registry === null) return;
@@ -185,8 +197,9 @@ function refuseForeign(dataDirectory: string, { observation, major }: Past): voi
     );
 }
 
-function controlOf(settings: Settings, dataDirectory: string): ServerControl {
+function controlOf(settings: Settings, dataDirectory: string, onNote: (note: Note) => void): ServerControl {
   return createServerControl({
+    onNote,
     dataDirectory: () => dataDirectory,
     binDirectory: () => settings.binDirectory,
     startCommand: () => settings.startCommand,
@@ -202,7 +215,7 @@ async function bringBack(
   settings: Settings,
   source: string,
   theirs: Past,
-  options: RejoinOptions,
+  options: RejoinOptions & { readonly onNote: (note: Note) => void },
 ): Promise<{ readonly detail: string; readonly lost: LostWal | null }> {
   const present = control.followed();
   const epoch = theirs.observation.registry?.epoch ?? 0;
@@ -231,6 +244,7 @@ async function bringBack(
         ballotText(epoch),
       ),
       sameNumberTwice,
+      onNote: options.onNote,
       onLost: (found) => {
         lost = found;
       },

@@ -1,6 +1,7 @@
 /**
  * The worker's upkeep, every 10 s: has the server reloaded its files, which objects are installed, are there old events, are the
- * replication slots right? Tells the log what changed. Decides nothing, and nothing waits for it.
+ * replication slots right, where does the server log to, has the WAL archive a gap? Tells the log what changed.
+ * Decides nothing, and nothing waits for it.
  */
 import type pg from 'pg';
 import { messageOf } from '../core/error-text.js';
@@ -13,8 +14,10 @@ import { type InstalledSchema, judgeSchema } from '../postgres/schema-version.js
 import { describeAction, type SlotReport, tendSlots } from '../postgres/slots.js';
 import { eventBatch, lookAfter } from '../postgres/upkeep.js';
 import { nameThatShows } from '../postgres/worker-settings.js';
+import { learnLogFile } from '../process/log-file.js';
 import type { Settings } from '../settings/settings.js';
 import type { WorkerView } from '../worker/worker.js';
+import { ArchiveUpkeep } from './archive-upkeep.js';
 import { programVersion } from './version.js';
 
 const upkeepMs = 10_000;
@@ -22,6 +25,8 @@ const upkeepMs = 10_000;
 const soonMs = 1000;
 /** Between two looks for old events where there was not a whole batch of them. */
 const retentionPauseMs = 600_000;
+/** How often the upkeep asks whether the master's archiver is to be polled. */
+const archiverTickMs = 250;
 /** Of every statement. */
 const deadlineMs = 3000;
 
@@ -40,6 +45,11 @@ export class WorkerUpkeep {
   readonly #options: WorkerUpkeepOptions;
   readonly #session = new KeptSession('pgkeeper upkeep');
   readonly #sessionOnMaster = new KeptSession('pgkeeper upkeep');
+  readonly #archive: ArchiveUpkeep;
+  #archiverTimer: NodeJS.Timeout | null = null;
+  /** A poll of the master's archiver, while it uses the session on the master. */
+  #archiverPoll: Promise<void> | null = null;
+  #learnsLogFile = false;
   #view: WorkerView = { state: '', nodes: 0, hasRole: false, masterLeaves: false };
   /** A worker that was started with a wrong database finds no node, and must not take their slots away. */
   #hadNodes = false;
@@ -54,6 +64,7 @@ export class WorkerUpkeep {
 
   constructor(options: WorkerUpkeepOptions) {
     this.#options = options;
+    this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
   }
 
   start(): void {
@@ -64,7 +75,9 @@ export class WorkerUpkeep {
   stop(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     if (this.#soon !== null) clearTimeout(this.#soon);
+    if (this.#archiverTimer !== null) clearInterval(this.#archiverTimer);
     this.#timer = null;
+    this.#archive.interrupt();
     this.#endSessions();
   }
 
@@ -93,6 +106,7 @@ export class WorkerUpkeep {
       this.#sessionOnMaster.end();
       if (view.state.startsWith('master:')) this.#session.end();
     }
+    if (!isCalm(view)) this.#archive.interrupt();
     if (view.nodes !== before.nodes || isCalm(view) !== isCalm(before)) this.soon();
   }
 
@@ -116,12 +130,15 @@ export class WorkerUpkeep {
       const reloaded = this.#confLoadedAt !== null && this.#confLoadedAt !== found.confLoadedAt;
       this.#confLoadedAt = found.confLoadedAt;
       this.#options.onAnswer(reloaded);
+      this.#learnLogFile(settings.dataDirectory);
+      await this.#archiverPoll;
       if (!isCalm(this.#view) || !this.#hadNodes) return;
       if (!isMaster) await this.#rehearse();
       const isEverywhere = this.#options.slotIsEverywhere();
       const isLeftAlone = this.#view.state === 'maintenance';
       const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
       this.#saySlots(await tendSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed));
+      if (isCalm(this.#view)) await this.#tendArchive(client);
     };
     this.#session
       .run(this.#options.settings().ownConninfo, deadlineMs, work)
@@ -131,6 +148,35 @@ export class WorkerUpkeep {
         // Opened while it was stopped.
         if (this.#timer === null) this.#endSessions();
       });
+  }
+
+  /** Nothing waits for it, since the disk may hang. */
+  #learnLogFile(dataDirectory: string | null): void {
+    if (dataDirectory === null || this.#learnsLogFile) return;
+    this.#learnsLogFile = true;
+    learnLogFile(dataDirectory)
+      .catch((error: unknown) =>
+        this.#options.logger.debug(`could not note the log file: ${messageOf(error)}`),
+      )
+      .finally(() => {
+        this.#learnsLogFile = false;
+      });
+  }
+
+  async #tendArchive(client: pg.Client): Promise<void> {
+    await this.#archive.tend(client);
+    if (this.#timer === null) return;
+    if (this.#archive.isWaiting()) this.soon();
+    if (this.#archive.isWatching())
+      this.#archiverTimer ??= setInterval(() => this.#pollArchiver(), archiverTickMs);
+  }
+
+  #pollArchiver(): void {
+    if (this.#polling || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
+    this.#archiverPoll = this.#archive.pollMaster().finally(() => {
+      this.#archiverPoll = null;
+      if (this.#timer === null || this.#view.masterLeaves) this.#sessionOnMaster.end();
+    });
   }
 
   async #rehearse(): Promise<void> {

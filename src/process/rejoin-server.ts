@@ -44,6 +44,7 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   // A copy that cannot be made must not cost a server that runs.
   if (request.copyBecause !== null || control.unfinished() !== null)
     await control.prepareCopy(source, request.mayEmpty);
+  await control.prepareRejoin();
   await control.stop('fast', stopBoundMs);
   // No session can change it any more: whoever pointed this server elsewhere counts on it.
   if (ballotOf(control.followed()) > ballotOf(follow)) {
@@ -93,14 +94,18 @@ async function renew(control: ServerControl, request: RejoinRequest): Promise<st
     const left = await control.copy(source, mayEmpty);
     return `fresh copy, since a ${unfinished.what} from ${unfinished.source} was broken off${left}`;
   }
-  const notKept = await setAside(control, request);
+  const notKept = (await setAside(control, request)) + (await archive(control, request));
   if (copyBecause !== null) {
     const left = await control.copy(source, mayEmpty);
     return `fresh copy: ${copyBecause}${notKept}${left}`;
   }
   const rewind = await control.rewind(source);
   if (rewind.kind === 'nothing-to-do') return 'nothing to rewind';
-  if (rewind.kind === 'rewound') return `rewound with pg_rewind${notKept}`;
+  if (rewind.kind === 'rewound') {
+    const { lostLogs = [] } = rewind;
+    const logs = lostLogs.length === 0 ? '' : `; these logs could not be kept: ${lostLogs.join(', ')}`;
+    return `rewound with pg_rewind${notKept}${logs}`;
+  }
   const left = await control.copy(source, mayEmpty);
   return `fresh copy, since a rewind was not possible (${rewind.reason})${notKept}${left}`;
 }
@@ -113,6 +118,20 @@ async function setAside(control: ServerControl, request: RejoinRequest): Promise
     return '';
   } catch (error) {
     return `; what only this server had could not be looked at (${messageOf(error)})`;
+  }
+}
+
+/** A failure must not keep the node out. Its worker tries again once the node streams. */
+async function archive(control: ServerControl, request: RejoinRequest): Promise<string> {
+  try {
+    await control.archivePendingWal(
+      request.source,
+      request.sameNumberTwice,
+      request.onNote ?? (() => undefined),
+    );
+    return '';
+  } catch (error) {
+    return `; its pending WAL could not be archived (${messageOf(error)})`;
   }
 }
 

@@ -5,8 +5,17 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { LostWal } from '../core/events.js';
+import type { Note } from '../core/reasons.js';
 import { fencedConninfo } from '../core/watch/following.js';
-import { allowMasterAgain, type CleanStop, forgetHandover, stopCleanly } from './clean-stop.js';
+import { postmasterEnvironment } from './archive/archive-command.js';
+import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
+import {
+  allowMasterAgain,
+  type CleanStop,
+  fencedMeanwhile,
+  forgetHandover,
+  stopCleanly,
+} from './clean-stop.js';
 import { changeConfiguration, replaceFile, tryToCreateFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
@@ -15,9 +24,11 @@ import { setLostWalAside } from './copy/lost-wal.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
+import { learnLogFile, logFileForStart } from './log-file.js';
 import { endAllProcesses, endWalReceiver, serverProcesses } from './processes.js';
 import { type CommandResult, describeFailure, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
+import { raiseLimits } from './standby-limits.js';
 import {
   keepToThisData,
   serverEnvironment,
@@ -39,6 +50,8 @@ export interface ServerControlOptions {
   readonly stopCommand: () => string;
   /** How much WAL is kept aside that is lost by rewinds and copies. */
   readonly lostWalLimitBytes?: () => number;
+  /** For the log and the events table. */
+  readonly onNote?: (note: Note) => void;
 }
 
 export const defaultLostWalLimitBytes = 1024 ** 3;
@@ -50,7 +63,8 @@ export interface ServerControl {
   forbidWritableStart(): void;
   /** The same without waiting long for the disk: for who ends a server that may be writable. */
   hinderWritableStart(): Promise<void>;
-  markFenced(names: string | null): void;
+  /** `diverged`: its data have left the cluster's history, as those of a master restored from an old backup. */
+  markFenced(names: string | null, diverged?: boolean): void;
   /** primary_conninfo in the keeper's own file; '' = none. */
   followed(): string;
   follow(conninfo: string): void;
@@ -68,6 +82,10 @@ export interface ServerControl {
   copy(source: string, mayEmpty: boolean): Promise<string>;
   /** Before either: what only this server had. Null where that is nothing. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
+  /** Saves what the stop of the server would destroy: the name of its log, its environment, unarchived WAL. */
+  prepareRejoin(): Promise<void>;
+  /** Before a rewind or copy: archives what this server left pending as a master, up to the fork. */
+  archivePendingWal(source: string, sameNumberTwice: boolean, onNote: (note: Note) => void): Promise<void>;
   /** The mark of data that are neither the old nor the new ones: nobody may start them. */
   unfinished(): Unfinished | null;
   remember(nodes: readonly KnownNode[], isKept: boolean | null): void;
@@ -82,6 +100,10 @@ export function createServerControl(options: ServerControlOptions): ServerContro
 
 class LocalServerControl implements ServerControl {
   readonly #options: ServerControlOptions;
+  /** How often the server was to be kept from starting as a master. */
+  #fencings = 0;
+  /** That of the postmaster before a rejoin stopped it. */
+  #environment: Readonly<Record<string, string>> = {};
 
   constructor(options: ServerControlOptions) {
     this.#options = options;
@@ -89,6 +111,10 @@ class LocalServerControl implements ServerControl {
 
   get #data(): string {
     return this.#options.dataDirectory();
+  }
+
+  get #walLimitBytes(): number {
+    return this.#options.lostWalLimitBytes?.() ?? defaultLostWalLimitBytes;
   }
 
   get #standbySignal(): string {
@@ -108,21 +134,24 @@ class LocalServerControl implements ServerControl {
   }
 
   forbidWritableStart(): void {
+    this.#fencings += 1;
     // A rewind that was broken off has left a pipe there.
     const isThere = statSync(this.#standbySignal, { throwIfNoEntry: false })?.isFile() === true;
     if (!isThere) replaceFile(this.#standbySignal, '');
   }
 
   hinderWritableStart(): Promise<void> {
+    this.#fencings += 1;
     return tryToCreateFile(this.#standbySignal, signalBoundMs);
   }
 
-  markFenced(names: string | null): void {
+  markFenced(names: string | null, diverged = false): void {
     this.forbidWritableStart();
     changeConfiguration(this.#autoConf, {
       primary_conninfo: fencedConninfo(this.followed()),
       ...withoutRecoveryTarget(this.#data),
       'pg_keeper.fenced': 'on',
+      ...(diverged ? { 'pg_keeper.diverged': 'on' } : {}),
       ...(names === null ? {} : { synchronous_standby_names: names }),
     });
     forgetHandover(this.#data);
@@ -148,10 +177,15 @@ class LocalServerControl implements ServerControl {
       primary_slot_name: slot,
       ...withoutRecoveryTarget(this.#data),
       'pg_keeper.fenced': null,
+      'pg_keeper.diverged': null,
     });
   }
 
   async start(boundMs: number, as: 'standby' | 'master' = 'standby'): Promise<void> {
+    const fencings = this.#fencings;
+    const logFile = await logFileForStart(this.#data);
+    // A start as master would remove the fence.
+    if (as === 'master' && this.#fencings !== fencings) throw new Error(fencedMeanwhile);
     endOrphanedRewind(this.#data);
     if (this.unfinished() !== null) throw new Error('the data are half rewound or half copied');
     restoreFromAside(this.#data);
@@ -160,19 +194,22 @@ class LocalServerControl implements ServerControl {
     if (as === 'standby') {
       this.forbidWritableStart();
       voidRecoveryTarget(this.#data);
+      const raised = raiseLimits(this.#data);
+      if (raised !== null) this.#options.onNote?.(raised);
+      await protectPendingWal(this.#data, this.#walLimitBytes);
     } else allowMasterAgain(this.#data);
     forgetHandover(this.#data);
     if (serverProcesses(this.#data).length === 0) removeStaleLocks(this.#data);
-    const failure = await this.#startOnce(boundMs);
+    const failure = await this.#startOnce(boundMs, logFile);
     if (failure === null) return;
     const end = as === 'standby' ? setLaterTimelinesAside(this.#data) : null;
-    const started = end !== null && (await this.#startOnce(boundMs)) === null;
+    const started = end !== null && (await this.#startOnce(boundMs, logFile)) === null;
     end?.(started);
     if (!started) throw new Error(failure);
   }
 
   /** Null = it runs, else why not. */
-  async #startOnce(boundMs: number): Promise<string | null> {
+  async #startOnce(boundMs: number, logFile: string): Promise<string | null> {
     const command = this.#options.startCommand();
     // restart and not start: it repeats the options of the last start, such as Debian's config_file.
     const args = [
@@ -184,9 +221,10 @@ class LocalServerControl implements ServerControl {
       String(Math.ceil(boundMs / 1000)),
       '-s',
       '-l',
-      join(this.#data, 'pgkeeper-start.log'),
+      // pg_ctl hands the name to a shell, between double quotes.
+      logFile.replaceAll(/["$`\\]/g, '\\$&'),
     ];
-    const words = new ServerWords(this.#data);
+    const words = new ServerWords(this.#data, logFile);
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying when the time is up has started all the same.
     if (result.ok || serverProcesses(this.#data).length > 0) return null;
@@ -267,7 +305,12 @@ class LocalServerControl implements ServerControl {
   }
 
   async copy(source: string, mayEmpty: boolean): Promise<string> {
-    const { old, trouble } = await copyFrom(this.#copyRequest(source, mayEmpty));
+    const { old, trouble } = await copyFrom({
+      ...this.#copyRequest(source, mayEmpty),
+      // The copy is on the history of its source, whatever the data before it were.
+      finish: (folder) =>
+        changeConfiguration(join(folder, 'postgresql.auto.conf'), { 'pg_keeper.diverged': null }),
+    });
     return trouble === undefined ? '' : `; the old data are still in ${old}: ${trouble}`;
   }
 
@@ -276,8 +319,24 @@ class LocalServerControl implements ServerControl {
       source,
       sameNumberTwice,
       dataDirectory: this.#data,
-      binDirectory: this.#binDirectory(),
-      limitBytes: this.#options.lostWalLimitBytes?.() ?? defaultLostWalLimitBytes,
+      limitBytes: this.#walLimitBytes,
+    });
+  }
+
+  async prepareRejoin(): Promise<void> {
+    await learnLogFile(this.#data).catch(() => undefined);
+    this.#environment = await postmasterEnvironment(this.#data).catch(() => ({}));
+    if (this.unfinished() === null) await protectPendingWal(this.#data, this.#walLimitBytes);
+  }
+
+  archivePendingWal(source: string, sameNumberTwice: boolean, onNote: (note: Note) => void): Promise<void> {
+    return archiveUpToFork({
+      source,
+      sameNumberTwice,
+      onNote,
+      dataDirectory: this.#data,
+      environment: { ...serverEnvironment(this.#data), ...this.#environment },
+      limitBytes: this.#walLimitBytes,
     });
   }
 

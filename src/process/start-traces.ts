@@ -1,9 +1,10 @@
 /** What a server leaves behind that did not start, or was killed: its last words, and lock files in the way of the next start. */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { bytesAt } from './bytes-at.js';
 import { readControlFile } from './control-file.js';
 import { type PastTimeline, parseHistory } from './copy/timelines.js';
+import { fallbackLogFile } from './log-file.js';
 import { textOf } from './text-of.js';
 
 const mostBytes = 100_000;
@@ -11,25 +12,31 @@ const mostBytes = 100_000;
 /** The server's logs from now on: pg_ctl's, and the one that the server's own collector writes. Another one is the operator's to read. */
 export class ServerWords {
   readonly #dataDirectory: string;
+  readonly #logFile: string;
   readonly #sizes: ReadonlyMap<string, number>;
 
-  constructor(dataDirectory: string) {
+  /** `logFile`: where the server's stderr goes. */
+  constructor(dataDirectory: string, logFile = fallbackLogFile(dataDirectory)) {
     this.#dataDirectory = dataDirectory;
+    this.#logFile = logFile;
     this.#sizes = new Map(this.#logs().map((path) => [path, sizeOf(path)]));
   }
 
   #logs(): readonly string[] {
     const collected = textOf(join(this.#dataDirectory, 'current_logfiles'));
     const [, name] = /^stderr (.+)$/m.exec(collected) ?? [];
-    const own = join(this.#dataDirectory, 'pgkeeper-start.log');
-    return name === undefined ? [own] : [own, name.startsWith('/') ? name : join(this.#dataDirectory, name)];
+    const others = name === undefined ? [] : [resolve(this.#dataDirectory, name)];
+    return [...new Set([fallbackLogFile(this.#dataDirectory), this.#logFile, ...others])];
   }
 
   /** Why it did not start, as far as it said so; begins with a separator. */
   complaints(): string {
     const lines = this.#logs().flatMap((path) => this.#newLines(path));
-    const said = lines.filter((line) => /FATAL|PANIC|ERROR|DETAIL|HINT(?!.*Future log output)/.test(line));
-    return said.length === 0 ? '' : ` | ${said.slice(-3).join(' | ')}`;
+    const severe = lines.filter((line) => /FATAL|PANIC|ERROR|DETAIL|HINT(?!.*Future log output)/.test(line));
+    // Severities are translated. Without an English FATAL or PANIC, the end of the log is shown as it is.
+    const isEnglish = lines.some((line) => /\b(FATAL|PANIC): /.test(line));
+    const said = isEnglish ? severe.slice(-3) : lines.filter((line) => line !== '').slice(-6);
+    return said.length === 0 ? '' : ` | ${said.join(' | ')}`;
   }
 
   #newLines(path: string): readonly string[] {

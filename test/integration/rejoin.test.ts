@@ -25,7 +25,6 @@ import { deposedMaster } from '../support/deposed-master.js';
 import { FailoverCluster, installation, stepsOn } from '../support/failover-cluster.js';
 
 const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
-const counts = existsSync(join(installation.binDirectory, 'pg_waldump'));
 
 interface Report {
   readonly detail: string;
@@ -51,7 +50,6 @@ describe('coming back', { concurrency: false }, () => {
   const deposed = (rows: number) =>
     deposedMaster(two, async (client) => {
       await client.query('create table only_here (g int)');
-      // More than a page each, so that it shows without pg_waldump too.
       const insert = 'insert into only_here select generate_series(1, 500)';
       for (let i = 0; i < rows; i++) await client.query(insert);
     });
@@ -108,7 +106,7 @@ describe('coming back', { concurrency: false }, () => {
     assert.match(report.detail, hasRewind ? /rewound with pg_rewind/ : /fresh copy/);
     assert.equal(report.streams, true);
     assert.ok(report.lost !== null, 'something was lost');
-    if (counts) assert.ok((report.lost.commits ?? 0) >= 5, `${report.lost.commits} commits`);
+    assert.ok((report.lost.commits ?? 0) >= 5, `${report.lost.commits} commits`);
     const kept = readdirSync(report.lost.folder);
     assert.ok(
       kept.some((name) => /^[0-9A-F]{24}$/.test(name)),
@@ -191,7 +189,7 @@ describe('coming back', { concurrency: false }, () => {
     const before = existsSync(keptBy(old)) ? readdirSync(keptBy(old)).length : 0;
     old.worker.start();
     const { fields } = await old.worker.untilDecision('wal-set-aside', wall, 60_000);
-    if (counts) assert.ok(Number(fields['commits']) >= 4, JSON.stringify(fields));
+    assert.ok(Number(fields['commits']) >= 4, JSON.stringify(fields));
     assert.ok(existsSync(join(String(fields['folder']), 'lost-wal.json')));
     assert.equal(readdirSync(keptBy(old)).length, before + 1);
     await backInCluster(old, next.name);

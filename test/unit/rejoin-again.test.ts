@@ -126,6 +126,8 @@ function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl
     ),
     copy: done('copy', ''),
     setLostWalAside: done('setLostWalAside', null),
+    prepareRejoin: async () => undefined,
+    archivePendingWal: async () => undefined,
     followed: () => '',
     followedSlot: () => '',
     unfinished: () => null,

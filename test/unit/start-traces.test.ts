@@ -25,6 +25,17 @@ test('only what is new is told, also from the log that the server collects itsel
   }
 });
 
+test('a log in another language is shown as it ends', () => {
+  const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
+  try {
+    const words = new ServerWords(data, join(data, 'logfile'));
+    writeFileSync(join(data, 'logfile'), 'ВАЖНО:  нет ключа\nСООБЩЕНИЕ:  конец\n');
+    assert.equal(words.complaints(), ' | ВАЖНО:  нет ключа | СООБЩЕНИЕ:  конец');
+  } finally {
+    rmSync(data, { recursive: true });
+  }
+});
+
 test('they are in the failure of a start', async () => {
   const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
   try {

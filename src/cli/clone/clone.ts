@@ -140,6 +140,7 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
     primary_slot_name: plan.slot,
     // What a keeper had set on the source for itself.
     'pg_keeper.fenced': null,
+    'pg_keeper.diverged': null,
     ...withoutRecoveryTarget(folder),
     synchronous_standby_names: null,
     ...(lastValue(copied, 'wal_retrieve_retry_interval') === shortRetryInterval

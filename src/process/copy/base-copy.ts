@@ -14,7 +14,13 @@ import { removeStaleLocks } from '../start-traces.js';
 import { askSource, tryStreaming } from './copy-source.js';
 import { fillCopy } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
-import { type KeptFiles, makeFolder, restoreConfiguration, saveConfiguration } from './kept-files.js';
+import {
+  type KeptFiles,
+  makeFolder,
+  removeOtherKeys,
+  restoreConfiguration,
+  saveConfiguration,
+} from './kept-files.js';
 import {
   isLink,
   isMountPoint,
@@ -25,6 +31,8 @@ import {
   tablespacesOf,
   walPlaceOf,
 } from './outside-places.js';
+import { moveOwnFilesBack, removeLogs, shareLogs } from './own-files.js';
+import { type LogPlaces, logPlaces, logsIn } from './own-logs.js';
 import { lackOfRoom } from './room.js';
 import {
   besideOf,
@@ -38,11 +46,12 @@ import {
   oldFolderOf,
   readUnfinished,
 } from './unfinished-data.js';
+import { unlockFiles } from './unlock-files.js';
 
 export interface CopyRequest extends FillOptions {
   /** Replaced by the copy. May be missing or empty. */
   readonly dataDirectory: string;
-  /** The configuration of what is replaced stays. */
+  /** The configuration and the logs of what is replaced stay. */
   readonly keepConfiguration?: boolean;
   /** Further changes to a copy that is whole, before it takes its place. */
   readonly finish?: (folder: string) => void;
@@ -105,15 +114,26 @@ export async function copyFrom(request: CopyRequest): Promise<CopyOutcome> {
   const { where, tablespaces } = await prepareCopy(request);
   // While the old data still say which ones are theirs.
   removeStaleLocks(dataDirectory);
-  const kept: KeptFiles =
-    request.keepConfiguration !== false && existsSync(dataDirectory)
-      ? saveConfiguration(dataDirectory)
-      : new Map();
   const copy = where === 'beside' ? copyBeside : copyInside;
-  return copy({ ...request, tablespaces }, kept);
+  if (request.keepConfiguration === false || !existsSync(dataDirectory))
+    return copy({ ...request, tablespaces }, { kept: new Map(), logs: null });
+  await moveOwnFilesBack(dataDirectory);
+  const { relock } = await unlockFiles(dataDirectory);
+  try {
+    const own = { kept: saveConfiguration(dataDirectory), logs: await logPlaces(dataDirectory) };
+    return await copy({ ...request, tablespaces }, own);
+  } finally {
+    await relock();
+  }
 }
 
-async function copyBeside(request: CopyRequest, kept: KeptFiles): Promise<CopyOutcome> {
+/** What the copy takes over from the data directory that it replaces. */
+interface OwnFiles {
+  readonly kept: KeptFiles;
+  readonly logs: LogPlaces | null;
+}
+
+async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutcome> {
   const { dataDirectory } = request;
   const spaces = emptySpaces(request);
   const [beside, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
@@ -122,7 +142,7 @@ async function copyBeside(request: CopyRequest, kept: KeptFiles): Promise<CopyOu
   makeFolder(beside);
   try {
     how = await fillCopy(request, beside);
-    finish(request, beside, kept);
+    await finish(request, beside, own);
     await rm(old, { recursive: true, force: true });
     if (existsSync(dataDirectory)) renameSync(dataDirectory, old);
     renameSync(beside, dataDirectory);
@@ -156,7 +176,7 @@ function putAway(dataDirectory: string, old: string): string {
 }
 
 /** A run that breaks off leaves the mark, and the configuration by which a worker starts and copies again. */
-async function copyInside(request: CopyRequest, kept: KeptFiles): Promise<CopyOutcome> {
+async function copyInside(request: CopyRequest, own: OwnFiles): Promise<CopyOutcome> {
   const { dataDirectory, source } = request;
   const inside = join(dataDirectory, insideCopy);
   const walDirectory = walPlaceOf(dataDirectory);
@@ -170,10 +190,11 @@ async function copyInside(request: CopyRequest, kept: KeptFiles): Promise<CopyOu
     since: new Date().toISOString(),
   });
   await removeOwnParts(dataDirectory);
-  await emptyFolder(dataDirectory, new Set([...kept.keys(), ...spared, ...links]));
+  const logs = own.logs === null ? [] : logsIn(dataDirectory, own.logs);
+  await emptyFolder(dataDirectory, new Set([...own.kept.keys(), ...logs, ...spared, ...links]));
   makeFolder(inside);
   const how = await fillCopy({ ...request, ...(walDirectory === null ? {} : { walDirectory }) }, inside);
-  finish(request, inside, kept);
+  await finish(request, inside, own);
   const names = readdirSync(inside).filter((name) => !links.includes(name));
   // One after the other: the configuration is there at every moment.
   for (const name of names) {
@@ -186,8 +207,11 @@ async function copyInside(request: CopyRequest, kept: KeptFiles): Promise<CopyOu
 }
 
 /** From here on the copy can only start as a standby. */
-function finish(request: CopyRequest, folder: string, kept: KeptFiles): void {
+async function finish(request: CopyRequest, folder: string, { kept, logs }: OwnFiles): Promise<void> {
+  await removeLogs(folder, await logPlaces(folder));
+  if (logs !== null) await shareLogs(request.dataDirectory, folder, logs);
   restoreConfiguration(folder, kept);
+  if (kept.size > 0) removeOtherKeys(folder, kept);
   replaceFile(join(folder, 'standby.signal'), '');
   const own = ['recovery.signal', 'postmaster.pid', 'backup_manifest', 'pgkeeper.unfinished'];
   for (const name of own) rmSync(join(folder, name), { force: true });
@@ -222,7 +246,8 @@ async function emptyFolder(folder: string, spared: ReadonlySet<string>): Promise
   for (const entry of existsSync(folder) ? readdirSync(folder) : []) {
     // Made by the file system itself, not by the server.
     if (entry === 'lost+found' || spared.has(entry)) continue;
-    if ([...spared].some((path) => path.startsWith(`${entry}/`))) continue;
-    await rm(join(folder, entry), { recursive: true, force: true });
+    const within = [...spared].filter((path) => path.startsWith(`${entry}/`));
+    if (within.length === 0) await rm(join(folder, entry), { recursive: true, force: true });
+    else await emptyFolder(join(folder, entry), new Set(within.map((path) => path.slice(entry.length + 1))));
   }
 }

@@ -13,11 +13,11 @@ import { replaceFile } from '../configuration-change.js';
 import { readControlFile } from '../control-file.js';
 import { makeFolder } from './kept-files.js';
 import { type History, ownHistory, partingOf, sourceHistory } from './timelines.js';
-import { historyFiles, lastPage, type Segment, walContents, writtenSegments } from './wal-files.js';
+import { historyFiles, type Segment, writtenSegments } from './wal-files.js';
+import { walContents } from './wal-records.js';
 
 export interface LostWalRequest {
   readonly dataDirectory: string;
-  readonly binDirectory: string;
   readonly source: string;
   /** All that is kept there, older rejoins included; 0 = keep nothing. */
   readonly limitBytes: number;
@@ -29,7 +29,7 @@ const noteName = 'lost-wal.json';
 
 /** Null where nothing is lost. The server must be stopped, its crash recovery done. */
 export async function setLostWalAside(request: LostWalRequest): Promise<LostWal | null> {
-  const { dataDirectory, binDirectory } = request;
+  const { dataDirectory } = request;
   const segments = writtenSegments(dataDirectory);
   const timeline = Math.max(readControlFile(dataDirectory).timeline, ...segments.map((one) => one.timeline));
   const own = ownHistory(dataDirectory, timeline);
@@ -43,13 +43,11 @@ export async function setLostWalAside(request: LostWalRequest): Promise<LostWal 
   for (const each of timelinesSince(own, begin.timeline)) {
     // biome-ignore lint/complexity/useMathMinMax: positions are bigint
     const from = each.begin > begin.from ? each.begin : begin.from;
-    const contents = await walContents(binDirectory, dataDirectory, each.timeline, from);
-    if (contents === 'nothing') continue;
-    const end = contents?.to ?? endOf(segments, each.timeline);
-    if (end === null || end <= from) continue;
+    const contents = await walContents(segments, each.timeline, from);
+    if (contents === null) continue;
     found = true;
-    if (end > to) to = end;
-    commits = contents === null || commits === null ? null : commits + contents.commits;
+    if (contents.to > to) to = contents.to;
+    commits = contents.commits === null || commits === null ? null : commits + contents.commits;
   }
   if (!found) return null;
   const lost = { from: formatLsn(begin.from), to: formatLsn(to), commits };
@@ -79,12 +77,6 @@ function timelinesSince(own: History, first: number): readonly { timeline: numbe
   return all
     .map((timeline, i) => ({ timeline, begin: own.past[i - 1]?.end ?? (0n as Lsn) }))
     .filter(({ timeline }) => timeline >= first);
-}
-
-/** To the page: without pg_waldump nobody reads records. */
-function endOf(segments: readonly Segment[], timeline: number): Lsn | null {
-  const last = segments.filter((segment) => segment.timeline === timeline).at(-1);
-  return last === undefined ? null : lastPage(last);
 }
 
 type Kept = Pick<LostWal, 'folder' | 'why'>;

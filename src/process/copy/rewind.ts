@@ -1,32 +1,45 @@
 /**
  * pg_rewind: what it needs, told before it changes anything; the mark that stands while it changes data; the server's own
- * configuration kept through it.
+ * configuration and logs kept through it.
  */
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../../core/error-text.js';
 import { formatLsn, parseLsn } from '../../core/lsn.js';
 import { targetOf } from '../../postgres/connect.js';
+import { configuredArchive } from '../archive/archive-command.js';
+import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
 import { replaceFile } from '../configuration-change.js';
 import { lastValue } from '../configuration-file.js';
 import { readDataDirectory } from '../data-directory.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { textOf } from '../text-of.js';
+import { isAncestorOf } from './ancestor.js';
 import {
   forgetAside,
   keepAside,
+  makeFolder,
+  removeOtherKeys,
   replaceLinks,
   restoreConfiguration,
   saveConfiguration,
 } from './kept-files.js';
+import { moveOwnFilesAside, moveOwnFilesBack, removeLogs } from './own-files.js';
+import { logPlaces } from './own-logs.js';
 import { unfitness } from './source-fitness.js';
 import { whileAnswering } from './source-watch.js';
 import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished } from './unfinished-data.js';
+import { unlockFiles } from './unlock-files.js';
 import { missingFrom } from './wal-files.js';
 
 export type RewindOutcome =
-  | { readonly kind: 'rewound' }
+  | {
+      readonly kind: 'rewound';
+      /** Logs that could not be kept. */
+      readonly lostLogs?: readonly string[];
+    }
   | { readonly kind: 'nothing-to-do' }
   | { readonly kind: 'failed'; readonly reason: string };
 
@@ -42,14 +55,32 @@ export interface RewindRequest {
  */
 export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   const { source, dataDirectory, program } = request;
+  endOrphanedRewind(dataDirectory);
+  if (readUnfinished(dataDirectory) !== null) return { kind: 'failed', reason: 'one was broken off before' };
+  if (await isAncestorOf(dataDirectory, source)) return { kind: 'nothing-to-do' };
   if (!existsSync(program)) return { kind: 'failed', reason: `${program} does not exist` };
   const unfit = await unfitness(source);
   if (unfit !== null) return { kind: 'failed', reason: unfit };
-  endOrphanedRewind(dataDirectory);
-  if (readUnfinished(dataDirectory) !== null) return { kind: 'failed', reason: 'one was broken off before' };
+  const { lockedFolders, relock } = await unlockFiles(dataDirectory);
+  try {
+    if (lockedFolders.length > 0)
+      return { kind: 'failed', reason: `the server's user may not write to ${lockedFolders.join(', ')}` };
+    const outcome = await rewindUnlocked(request);
+    if (outcome.kind === 'failed' && !outcome.changed && outcome.passes) throw new Error(outcome.reason);
+    return outcome;
+  } finally {
+    await relock();
+  }
+}
+
+async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
+  const { source, dataDirectory } = request;
+  await moveOwnFilesBack(dataDirectory);
   const archive = restoreCommand(dataDirectory);
+  const logs = await logPlaces(dataDirectory);
   const kept = saveConfiguration(dataDirectory);
   keepAside(dataDirectory, kept);
+  const lostLogs = await moveOwnFilesAside(dataDirectory, logs, kept);
   const { host, port } = targetOf(source);
   markUnfinished(dataDirectory, {
     what: 'rewind',
@@ -63,12 +94,16 @@ export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   const ran = await run(request, [...options, ...restoreOption(dataDirectory, archive)]);
   const outcome = checkWal(dataDirectory, archive, ran);
   replaceFile(signal, '');
+  if (ran.kind === 'rewound' || (ran.kind === 'failed' && ran.changed)) await removeLogs(dataDirectory, logs);
+  await moveOwnFilesBack(dataDirectory);
   restoreConfiguration(dataDirectory, kept);
+  removeOtherKeys(dataDirectory, kept);
   forgetAside(dataDirectory);
+  if (ran.kind === 'rewound' && configuredArchive(dataDirectory).mode === 'on')
+    await dropReadyFilesOfSource(dataDirectory);
   // What broke off before its first change has left whole data: they may be the only ones of their kind.
   if (outcome.kind !== 'failed' || !outcome.changed) clearUnfinished(dataDirectory);
-  if (outcome.kind === 'failed' && !outcome.changed && outcome.passes) throw new Error(outcome.reason);
-  return outcome;
+  return outcome.kind === 'rewound' ? { ...outcome, lostLogs } : outcome;
 }
 
 const pipeBoundMs = 10_000;
@@ -99,14 +134,38 @@ type Ran =
       readonly passes: boolean;
     };
 
-/** libpq's words for it, in pg_rewind's output. */
-const lostSource = /connection to server .* failed|server closed the connection|terminating connection/;
+/**
+ * pg_rewind's first change is to make the folders that only its source has. So this folder is removed before,
+ * and tells afterwards whether the data were changed. The server empties it at every start anyway.
+ */
+const telltale = 'pg_snapshots';
+const tries = 3;
+const retryPauseMs = 500;
 
-function run(request: RewindRequest, options: readonly string[]): Promise<Ran> {
+/**
+ * A failure before the first change lasts if it repeats while the source lets this node in. The messages cannot
+ * tell that: those of the source are in its language.
+ */
+async function run(request: RewindRequest, options: readonly string[]): Promise<Ran> {
   const { source, dataDirectory } = request;
-  return withProgramAccess(source, dataDirectory, (access) => runWith(request, options, access)).catch(
-    (error: unknown) => ({ kind: 'failed', reason: messageOf(error), changed: false, passes: true }),
-  );
+  const folder = join(dataDirectory, telltale);
+  try {
+    for (let tried = 1; ; tried++) {
+      const ran = await withProgramAccess(source, dataDirectory, (access) =>
+        runWith(request, options, access),
+      );
+      if (ran.kind !== 'failed' || ran.changed || ran.passes) return ran;
+      makeFolder(folder);
+      // Throws if the source does not let this node in.
+      await unfitness(source);
+      if (tried === tries) return ran;
+      await delay(retryPauseMs);
+    }
+  } catch (error) {
+    return { kind: 'failed', reason: messageOf(error), changed: false, passes: true };
+  } finally {
+    makeFolder(folder);
+  }
 }
 
 async function runWith(
@@ -114,11 +173,19 @@ async function runWith(
   options: readonly string[],
   access: ProgramAccess,
 ): Promise<Ran> {
-  const args = ['--progress', '-D', dataDirectory, `--source-server=${access.conninfo}`, ...options];
-  let changed = false;
-  let all = '';
+  // Its crash recovery runs in single-user mode, which refuses a standby.
+  const args = [
+    '--no-ensure-shutdown',
+    '-D',
+    dataDirectory,
+    `--source-server=${access.conninfo}`,
+    ...options,
+  ];
+  const folder = join(dataDirectory, telltale);
+  rmSync(folder, { recursive: true, force: true });
+  const isChanged = () => existsSync(folder);
   const search = new AbortController();
-  const timer = setTimeout(() => search.abort(), searchBoundMs);
+  const timer = setTimeout(() => isChanged() || search.abort(), searchBoundMs);
   try {
     const result = await whileAnswering(source, async (signal) => {
       const ran = await runProgram(program, args, {
@@ -127,21 +194,14 @@ async function runWith(
         environment: { ...access.environment, LC_ALL: 'C' },
         signal: AbortSignal.any([signal, search.signal]),
         readsAll: true,
-        onOutput: (text) => {
-          all = (all + text).slice(-20_000);
-          // The last words before the first change.
-          changed ||= all.includes('need to copy');
-          if (changed) clearTimeout(timer);
-        },
       });
       if (signal.aborted) throw new Error('pg_rewind was broken off');
       return ran;
     });
-    if (!result.ok)
-      return { kind: 'failed', reason: reasonOf(result), changed, passes: lostSource.test(result.output) };
-    return { kind: /no rewind required/.test(all) ? 'nothing-to-do' : 'rewound' };
+    if (!result.ok) return { kind: 'failed', reason: reasonOf(result), changed: isChanged(), passes: false };
+    return { kind: existsSync(join(dataDirectory, 'backup_label')) ? 'rewound' : 'nothing-to-do' };
   } catch (error) {
-    return { kind: 'failed', reason: messageOf(error), changed, passes: true };
+    return { kind: 'failed', reason: messageOf(error), changed: isChanged(), passes: true };
   } finally {
     clearTimeout(timer);
   }
@@ -162,9 +222,8 @@ function checkWal(dataDirectory: string, archive: Archive | null, outcome: Ran):
 }
 
 function reasonOf(result: Parameters<typeof describeFailure>[1]): string {
-  const lines = result.output.split(/[\r\n]+/).filter((line) => !/^\s*\d+\/\d+ kB/.test(line));
-  const said = describeFailure('pg_rewind', { ...result, output: lines.join('\n') }, null);
-  if (/wal_log_hints|data checksums/.test(result.output))
+  const said = describeFailure('pg_rewind', result, null);
+  if (result.output.includes('wal_log_hints'))
     return `${said} (set wal_log_hints = on and restart, or enable data checksums, so that the next one can be rewound)`;
   return said;
 }

@@ -4,8 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { messageOf } from '../../core/error-text.js';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
 import { classifyFailure } from '../../postgres/failure.js';
+import { postgresFolders } from './data-layout.js';
 
 const askBoundMs = 10_000;
 
@@ -26,12 +28,34 @@ export async function unfitness(source: string): Promise<string | null> {
       );
       if ((rows[0] as { readonly full_page_writes: string }).full_page_writes !== 'on')
         return 'full_page_writes is off on the master, and pg_rewind needs it';
-      return await settleTimeline((text) => queryWithDeadline(client, text, [], askBoundMs));
+      const ask: Ask = (text) => queryWithDeadline(client, text, [], askBoundMs);
+      return (await settleTimeline(ask)) ?? (await unreadableFile(ask));
     },
   );
 }
 
 type Ask = (text: string) => Promise<Pick<pg.QueryResult, 'rows'>>;
+
+/** Reads one byte of each file outside PostgreSQL's own folders. An empty file may be a pipe, and is not opened. */
+const readFilesSql = `with recursive files(path) as (
+    select name from pg_ls_dir('.', true, false) name
+    where name <> all ('{${postgresFolders.join(',')}}')
+    union all
+    select path || '/' || pg_ls_dir(path, true, false) from files where (pg_stat_file(path, true)).isdir)
+  select count(case when not s.isdir and s.size > 0 then pg_read_binary_file(path, 0, 1, true) end)
+  from files, pg_stat_file(path, true) s`;
+
+/** pg_rewind finds an unreadable file only after it has begun to change the data, which are lost then. */
+async function unreadableFile(ask: Ask): Promise<string | null> {
+  try {
+    await ask(`set statement_timeout = ${askBoundMs / 2}`);
+    await ask(readFilesSql);
+    return null;
+  } catch (error) {
+    if (classifyFailure(error).kind !== 'privilege') return null;
+    return `pg_rewind could not read the files of the master: ${messageOf(error)}; run pgkeeper check there`;
+  }
+}
 
 /** By default a server has written its checkpoint after 5 min, spread out or not; one of much memory on slow disks needs longer. */
 const checkpointBounds = { boundMs: 30 * 60_000, pauseMs: 500 };

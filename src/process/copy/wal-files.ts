@@ -1,14 +1,12 @@
-/** WAL as files: which segments of pg_wal hold what, and how much was written, without and with pg_waldump. */
+/** WAL as files: the names of segments, and which segments of pg_wal hold what. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatLsn, type Lsn, parseLsn } from '../../core/lsn.js';
+import type { Lsn } from '../../core/lsn.js';
 import { bytesAt } from '../bytes-at.js';
-import { runProgram } from '../run-command.js';
 import { textOf } from '../text-of.js';
 import { hex8, parseHistory } from './timelines.js';
 
-const pageBytes = 8192;
-const waldumpBoundMs = 60_000;
+export const pageBytes = 8192;
 
 export interface Segment {
   readonly name: string;
@@ -16,6 +14,17 @@ export interface Segment {
   readonly timeline: number;
   readonly start: Lsn;
   readonly bytes: number;
+}
+
+export function segmentStart(name: string, segmentBytes: number): Lsn {
+  const [high, low] = [BigInt(`0x${name.slice(8, 16)}`), BigInt(`0x${name.slice(16, 24)}`)];
+  return ((high << 32n) + low * BigInt(segmentBytes)) as Lsn;
+}
+
+/** Of the segment that contains `position`. */
+export function segmentName(timeline: number, position: bigint, segmentBytes: number): string {
+  const low = (position & 0xffff_ffffn) / BigInt(segmentBytes);
+  return hex8(timeline) + hex8(Number(position >> 32n)) + hex8(Number(low));
 }
 
 /** Segments with WAL in them, in order. What was only prepared for later, or has an old content, is left out. */
@@ -27,11 +36,9 @@ export function writtenSegments(dataDirectory: string): readonly Segment[] {
     .flatMap((name) => {
       const path = join(folder, name);
       const bytes = statSync(path).size;
-      if (bytes === 0) return [];
+      if (bytes < pageBytes) return [];
       const timeline = Number.parseInt(name.slice(0, 8), 16);
-      const perFile = 0x1_0000_0000n / BigInt(bytes);
-      const number = BigInt(`0x${name.slice(8, 16)}`) * perFile + BigInt(`0x${name.slice(16, 24)}`);
-      const start = (number * BigInt(bytes)) as Lsn;
+      const start = segmentStart(name, bytes);
       return pageAt(path, 0) === start ? [{ name, path, timeline, start, bytes }] : [];
     });
 }
@@ -71,52 +78,6 @@ export function lastPage(segment: Segment): Lsn {
     last = offset;
   }
   return (segment.start + BigInt(last)) as Lsn;
-}
-
-export interface WalContents {
-  readonly to: Lsn;
-  /** Transactions that committed. */
-  readonly commits: number;
-}
-
-/**
- * Where the last record ends. The first is said by 15 and newer; 14 tells it only with the reason why it read no further. The
- * last is where the last record begins, which is better than nothing.
- */
-const endPatterns: readonly RegExp[] = [
-  / and ([0-9A-F]+\/[0-9A-F]+):/,
-  /invalid record length at ([0-9A-F]+\/[0-9A-F]+)/,
-  /WAL record at ([0-9A-F]+\/[0-9A-F]+)/,
-];
-
-/** What pg_waldump finds from a position on; null where it is not installed, 'nothing' where nothing was written there. */
-export async function walContents(
-  binDirectory: string,
-  dataDirectory: string,
-  timeline: number,
-  from: Lsn,
-): Promise<WalContents | 'nothing' | null> {
-  const program = join(binDirectory, 'pg_waldump');
-  if (!existsSync(program)) return null;
-  let output = '';
-  const folder = join(dataDirectory, 'pg_wal');
-  await runProgram(program, ['-p', folder, '-t', String(timeline), '-s', formatLsn(from), '--stats=record'], {
-    deadlineMs: waldumpBoundMs,
-    asOwnerOf: dataDirectory,
-    environment: { LC_ALL: 'C' },
-    readsAll: true,
-    onOutput: (piece) => {
-      output += piece;
-    },
-  });
-  if (/could not find a valid record|could not find any WAL file|could not find file/.test(output))
-    return 'nothing';
-  // It ends with an error at the end of WAL, which is no failure here.
-  const commits = [...output.matchAll(/^\s*Transaction\/COMMIT\S*\s+(\d+)/gm)]
-    .map(([, count]) => Number(count))
-    .reduce((sum, count) => sum + count, 0);
-  const end = endPatterns.map((pattern) => pattern.exec(output)).find((match) => match !== null);
-  return end?.[1] === undefined ? null : { to: parseLsn(end[1]), commits };
 }
 
 export function historyFiles(dataDirectory: string, timelines: ReadonlySet<number>): readonly string[] {

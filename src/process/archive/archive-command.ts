@@ -1,0 +1,50 @@
+/** Runs a server's archive_command as its archiver would: as the server's user, in the data directory. */
+import { readFile } from 'node:fs/promises';
+import { runningPostmaster } from '../log-file.js';
+import { type CommandOptions, type CommandResult, runProgram } from '../run-command.js';
+import { configuredSettings } from '../start-configuration.js';
+
+export interface ArchiveSettings {
+  readonly mode: 'off' | 'on' | 'always';
+  readonly command: string;
+  readonly library: string;
+}
+
+/** For a server that is stopped. */
+export function configuredArchive(dataDirectory: string): ArchiveSettings {
+  const setting = configuredSettings(dataDirectory);
+  const mode = (setting('archive_mode') ?? 'off').toLowerCase();
+  return {
+    mode: mode === 'always' ? mode : ['on', 'true', 'yes', '1'].includes(mode) ? 'on' : 'off',
+    command: setting('archive_command') ?? '',
+    library: setting('archive_library') ?? '',
+  };
+}
+
+/** The command may take its credentials from there. Empty if the server does not run. */
+export async function postmasterEnvironment(
+  dataDirectory: string,
+): Promise<Readonly<Record<string, string>>> {
+  const running = await runningPostmaster(dataDirectory);
+  const text = running === null ? '' : await readFile(`/proc/${running.pid}/environ`, 'utf8').catch(() => '');
+  return Object.fromEntries(
+    text.split('\0').flatMap((entry) => {
+      const at = entry.indexOf('=');
+      return at > 0 ? [[entry.slice(0, at), entry.slice(at + 1)]] : [];
+    }),
+  );
+}
+
+/** `file.path` is relative to the data directory, and must not need quotes in a shell. */
+export function runArchiveCommand(
+  dataDirectory: string,
+  command: string,
+  file: { readonly name: string; readonly path: string },
+  options: CommandOptions,
+): Promise<CommandResult> {
+  const values: Readonly<Record<string, string>> = { '%p': file.path, '%f': file.name, '%%': '%' };
+  const filled = command.replaceAll(/%[pf%]/g, (found) => values[found] ?? found);
+  const script = 'umask 077; cd "$1" && exec /bin/sh -c "$2"';
+  const args = ['-c', script, 'sh', dataDirectory, filled];
+  return runProgram('/bin/sh', args, { ...options, asOwnerOf: dataDirectory });
+}

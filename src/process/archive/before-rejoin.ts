@@ -1,0 +1,60 @@
+/** What is done for the WAL archive before a former master starts as a standby, and before it is rewound. */
+import type { Note } from '../../core/reasons.js';
+import { readControlFile } from '../control-file.js';
+import { ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
+import { writtenSegments } from '../copy/wal-files.js';
+import { configuredArchive } from './archive-command.js';
+import { archivePending } from './archive-pending.js';
+import { holdPendingFiles, pendingFiles, restoreReadyFiles } from './pending-wal.js';
+
+/** The node is out of the cluster meanwhile. Its worker tries again later, with more patience. */
+const commandBoundMs = 20_000;
+
+/** Never throws: a server must start even if this fails. */
+export async function protectPendingWal(dataDirectory: string, limitBytes: number): Promise<void> {
+  try {
+    // With archive_mode = always a standby recycles nothing before it has archived it.
+    if (configuredArchive(dataDirectory).mode !== 'on') return;
+    await restoreReadyFiles(dataDirectory);
+    await holdPendingFiles(dataDirectory, limitBytes);
+  } catch {
+    // The files are still in pg_wal, and most likely stay there until they are archived.
+  }
+}
+
+export interface BeforeRejoin {
+  readonly dataDirectory: string;
+  readonly source: string;
+  /** The last timeline of this server only has the number of one of the source. Its WAL is different. */
+  readonly sameNumberTwice: boolean;
+  readonly environment: Readonly<Record<string, string>>;
+  readonly limitBytes: number;
+  readonly onNote: (note: Note) => void;
+}
+
+/** The server must be stopped. */
+export async function archiveUpToFork(request: BeforeRejoin): Promise<void> {
+  const { dataDirectory } = request;
+  const settings = configuredArchive(dataDirectory);
+  if (settings.mode === 'off' || (await pendingFiles(dataDirectory)).length === 0) return;
+  const { systemIdentifier, timeline, minRecovery } = readControlFile(dataDirectory);
+  const source = await sourceHistory(request.source);
+  const own = ownHistory(dataDirectory, Math.max(timeline, minRecovery?.timeline ?? 0));
+  const parting = partingOf(own, source);
+  const segmentBytes = writtenSegments(dataDirectory)[0]?.bytes;
+  if (source.systemIdentifier !== systemIdentifier || parting === null || segmentBytes === undefined) return;
+  const shared = source.past
+    .filter((past) => past.timeline <= parting.timeline)
+    .filter((past) => !request.sameNumberTwice || past.timeline !== own.timeline)
+    .map((past) => (past.timeline === parting.timeline ? { ...past, end: parting.end ?? past.end } : past));
+  await archivePending({
+    ...request,
+    settings,
+    shared,
+    systemIdentifier,
+    segmentBytes,
+    isRunning: false,
+    hasArchiver: false,
+    deadlineMs: commandBoundMs,
+  });
+}

@@ -1,0 +1,165 @@
+/**
+ * Follows the records in WAL segments to find where they end and how many transactions committed. Only the
+ * headers of pages and records are interpreted. Their layout is the same in versions 14 to 18.
+ */
+import { open } from 'node:fs/promises';
+import type { Lsn } from '../../core/lsn.js';
+import { lastPage, pageBytes, type Segment } from './wal-files.js';
+
+export interface WalContents {
+  /** The end of the last record. Where `commits` is null, the start of the last written page. */
+  readonly to: Lsn;
+  /** Null if a segment is missing or damaged, so that not all records could be read. */
+  readonly commits: number | null;
+}
+
+const page = BigInt(pageBytes);
+const chunkBytes = 1024 * 1024;
+/** XLogPageHeaderData. The first page of a segment has the long header. */
+const pageHeader = { flagsAt: 2, addressAt: 8, shortBytes: 24, longBytes: 40 };
+const pageFlags = { continuesRecord: 1, longHeader: 2, overwritesRecord: 8 };
+/** XLogRecord. */
+const recordHeader = { previousAt: 8, infoAt: 16, managerAt: 17, checksumAt: 20, bytes: 24 };
+
+/** What `timeline` holds from the record boundary `from` on. Null if that is not one whole record. */
+export async function walContents(
+  allSegments: readonly Segment[],
+  timeline: number,
+  from: Lsn,
+): Promise<WalContents | null> {
+  const segments = allSegments.filter((segment) => segment.timeline === timeline);
+  const last = segments.at(-1);
+  if (last === undefined) return null;
+  const reader = new RecordReader(segments, from);
+  let to: bigint = from;
+  let commits = 0;
+  for (let header = await reader.next(); header !== null; header = await reader.next()) {
+    if (isCommit(header)) commits += 1;
+    if (isSwitch(header)) reader.position = roundUp(reader.position, BigInt(last.bytes));
+    to = reader.position;
+  }
+  const written = lastPage(last);
+  if (written > reader.position) return { to: written, commits: null };
+  return to === from ? null : { to: to as Lsn, commits };
+}
+
+/** XLOG_XACT_COMMIT or XLOG_XACT_COMMIT_PREPARED of RM_XACT_ID. */
+function isCommit(header: Buffer): boolean {
+  const operation = header.readUInt8(recordHeader.infoAt) & 0x70;
+  return header.readUInt8(recordHeader.managerAt) === 1 && (operation === 0 || operation === 0x30);
+}
+
+/** XLOG_SWITCH of RM_XLOG_ID: the rest of the segment is unused. */
+function isSwitch(header: Buffer): boolean {
+  const operation = header.readUInt8(recordHeader.infoAt) & 0xf0;
+  return header.readUInt8(recordHeader.managerAt) === 0 && operation === 0x40;
+}
+
+function roundUp(position: bigint, unit: bigint): bigint {
+  return ((position + unit - 1n) / unit) * unit;
+}
+
+class RecordReader {
+  /** The next byte to read. */
+  position: bigint;
+  readonly #segments: readonly Segment[];
+  #chunk = { start: 0n, bytes: Buffer.alloc(0) };
+  #previous: bigint | null = null;
+  /** The server crashed within the record being read, and wrote new records from `position` on. */
+  #isOverwritten = false;
+
+  constructor(segments: readonly Segment[], from: bigint) {
+    this.#segments = segments;
+    this.position = from;
+  }
+
+  /** The header of the next record. Null if no whole and valid record follows. */
+  async next(): Promise<Buffer | null> {
+    for (;;) {
+      this.#isOverwritten = false;
+      const header = await this.#record();
+      if (!this.#isOverwritten) return header;
+    }
+  }
+
+  async #record(): Promise<Buffer | null> {
+    if (this.position % page === 0n && !(await this.#enterPage(false))) return null;
+    const start = this.position;
+    const parts: Buffer[] = [];
+    if (!(await this.#read(recordHeader.bytes, (part) => parts.push(part)))) return null;
+    const header = Buffer.concat(parts);
+    const length = header.readUInt32LE(0);
+    const previous = header.readBigUInt64LE(recordHeader.previousAt);
+    // A recycled segment has old records behind the new ones.
+    if (length < recordHeader.bytes || previous !== (this.#previous ?? previous)) return null;
+    let sum = ~0;
+    const add = (part: Buffer) => {
+      sum = crc32c(sum, part);
+    };
+    if (!(await this.#read(length - recordHeader.bytes, add))) return null;
+    add(header.subarray(0, recordHeader.checksumAt));
+    if (~sum !== header.readInt32LE(recordHeader.checksumAt)) return null;
+    this.#previous = start;
+    this.position = roundUp(this.position, 8n);
+    return header;
+  }
+
+  /** Hands the next bytes of a record to `take`, without the page headers between them. */
+  async #read(length: number, take: (part: Buffer) => void): Promise<boolean> {
+    for (let left = length; left > 0; ) {
+      if (this.position % page === 0n && !(await this.#enterPage(true))) return false;
+      const bytes = await this.#page();
+      if (bytes === null) return false;
+      const offset = Number(this.position % page);
+      const part = bytes.subarray(offset, Math.min(pageBytes, offset + left));
+      take(part);
+      left -= part.length;
+      this.position += BigInt(part.length);
+    }
+    return true;
+  }
+
+  async #enterPage(isWithinRecord: boolean): Promise<boolean> {
+    const flags = (await this.#page())?.readUInt16LE(pageHeader.flagsAt);
+    if (flags === undefined) return false;
+    this.#isOverwritten = isWithinRecord && (flags & pageFlags.overwritesRecord) !== 0;
+    if (((flags & pageFlags.continuesRecord) !== 0) !== isWithinRecord) return false;
+    const isLong = (flags & pageFlags.longHeader) !== 0;
+    this.position += BigInt(isLong ? pageHeader.longBytes : pageHeader.shortBytes);
+    return true;
+  }
+
+  /** The page that contains `position`. Null if it was never written. */
+  async #page(): Promise<Buffer | null> {
+    const start = this.position - (this.position % page);
+    if (start + page > this.#chunk.start + BigInt(this.#chunk.bytes.length)) await this.#load(start);
+    const offset = Number(start - this.#chunk.start);
+    const bytes = this.#chunk.bytes.subarray(offset, offset + pageBytes);
+    return bytes.length === pageBytes && bytes.readBigUInt64LE(pageHeader.addressAt) === start ? bytes : null;
+  }
+
+  async #load(start: bigint): Promise<void> {
+    this.#chunk = { start, bytes: Buffer.alloc(0) };
+    const segment = this.#segments.find((one) => one.start <= start && start < one.start + BigInt(one.bytes));
+    if (segment === undefined) return;
+    const file = await open(segment.path);
+    try {
+      const read = await file.read(Buffer.alloc(chunkBytes), 0, chunkBytes, Number(start - segment.start));
+      this.#chunk = { start, bytes: read.buffer.subarray(0, read.bytesRead) };
+    } finally {
+      await file.close();
+    }
+  }
+}
+
+const crcTable = Int32Array.from({ length: 256 }, (_, byte) => {
+  let value = byte;
+  for (let bit = 0; bit < 8; bit++) value = (value >>> 1) ^ (value & 1 ? 0x82f6_3b78 : 0);
+  return value;
+});
+
+function crc32c(before: number, bytes: Buffer): number {
+  let sum = before;
+  for (const byte of bytes) sum = (sum >>> 8) ^ (crcTable[(sum ^ byte) & 0xff] ?? 0);
+  return sum;
+}

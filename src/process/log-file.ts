@@ -1,0 +1,91 @@
+/**
+ * The file to which a server's stderr goes, as set by `pg_ctl -l` or pg_ctlcluster. PostgreSQL does not record
+ * it, so the worker reads it from /proc while the server runs and keeps it for the next start.
+ */
+import { readFile, readlink, realpath, rename, stat, writeFile } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import { giveToOwner } from './copy/side-folder.js';
+import { runProgram } from './run-command.js';
+
+const fallbackName = 'pgkeeper-start.log';
+const openBoundMs = 5000;
+
+interface Remembered {
+  /** A base backup takes this file to other nodes, where it does not count. */
+  readonly dataDirectory: string;
+  readonly logFile: string;
+  /** The process id and start time of the postmaster that was seen. */
+  readonly postmaster: string;
+}
+
+const recordOf = (dataDirectory: string) => join(dataDirectory, 'pgkeeper.stderr');
+const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
+
+async function remembered(dataDirectory: string): Promise<Remembered | null> {
+  try {
+    const found = JSON.parse(await textOf(recordOf(dataDirectory))) as Remembered;
+    return found.dataDirectory === resolve(dataDirectory) && typeof found.logFile === 'string' ? found : null;
+  } catch {
+    return null;
+  }
+}
+
+export async function rememberedLogFile(dataDirectory: string): Promise<string | null> {
+  return (await remembered(dataDirectory))?.logFile ?? null;
+}
+
+/** The postmaster that runs in the data directory. Null if none does, or if /proc does not show it. */
+export async function runningPostmaster(
+  dataDirectory: string,
+): Promise<{ readonly pid: string; readonly startedAt: string } | null> {
+  const [pid = '', , startedAt = ''] = (await textOf(join(dataDirectory, 'postmaster.pid'))).split('\n');
+  if (!/^\d+$/.test(pid)) return null;
+  const place = await readlink(`/proc/${pid}/cwd`).catch(() => null);
+  return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;
+}
+
+/** Looks once for each start of the server: later the file may have been renamed by logrotate. */
+export async function learnLogFile(dataDirectory: string): Promise<void> {
+  const running = await runningPostmaster(dataDirectory);
+  if (running === null) return;
+  const postmaster = `${running.pid} ${running.startedAt}`;
+  if ((await remembered(dataDirectory))?.postmaster === postmaster) return;
+  const logFile = (await stderrOf(running.pid)) ?? (await stderrOfCollector(running.pid));
+  if (logFile === null || basename(logFile) === fallbackName) return;
+  const record: Remembered = { dataDirectory: resolve(dataDirectory), logFile, postmaster };
+  const temporary = `${recordOf(dataDirectory)}.pgkeeper`;
+  await writeFile(temporary, `${JSON.stringify(record)}\n`, { mode: 0o600 });
+  await giveToOwner(dataDirectory, temporary);
+  await rename(temporary, recordOf(dataDirectory));
+}
+
+/** Null unless it is a regular file. */
+async function stderrOf(pid: string): Promise<string | null> {
+  try {
+    const descriptor = `/proc/${pid}/fd/2`;
+    return (await stat(descriptor)).isFile()
+      ? (await readlink(descriptor)).replace(/ \(deleted\)$/, '')
+      : null;
+  } catch {
+    return null;
+  }
+}
+
+/** With logging_collector on, only the collector, the postmaster's first child, still has the original stderr. */
+async function stderrOfCollector(postmaster: string): Promise<string | null> {
+  const [first = ''] = (await textOf(`/proc/${postmaster}/task/${postmaster}/children`)).split(' ');
+  return first === '' ? null : stderrOf(first);
+}
+
+export function fallbackLogFile(dataDirectory: string): string {
+  return join(dataDirectory, fallbackName);
+}
+
+/** The file as before if the server's user can append to it, else the fallback. */
+export async function logFileForStart(dataDirectory: string): Promise<string> {
+  const logFile = await rememberedLogFile(dataDirectory);
+  if (logFile === null) return fallbackLogFile(dataDirectory);
+  const options = { deadlineMs: openBoundMs, asOwnerOf: dataDirectory };
+  const { ok } = await runProgram('/bin/sh', ['-c', 'umask 077; : >> "$1"', 'sh', logFile], options);
+  return ok ? logFile : fallbackLogFile(dataDirectory);
+}
