@@ -134,6 +134,9 @@ export function forecastOf(cluster: ClusterLook): Forecast {
     warnings: [
       heldCommitsOf(cluster).map(({ text, mend }) => `${text}; ${mend}`),
       obstacles.filter(({ blocks }) => !blocks).map(obstacleText),
+      blocked.length === 0
+        ? cleared.active.flatMap(({ name }) => vainCandidacyText(name, lasting) ?? [])
+        : [],
       (!masterAlive && blocked.length === 0 && found.length === 0 && heldUpText(cluster, first)) || [],
       strangerText(cluster) ?? [],
       twoNodesText(cluster) ?? [],
@@ -195,6 +198,12 @@ function isNeeded(registry: Registry, node: string, election: Election, cleared:
     (!election.commits.satisfied && election.commits.awaited.includes(node)) ||
     (election.active.length === 0 && cleared.active.some(({ name }) => name === node))
   );
+}
+
+/** The workers rank a node whose replay is held up like any other. It gives up after catchUpBoundMs. */
+function vainCandidacyText(name: string, lasting: readonly Obstacle[]): string | null {
+  if (!lasting.some(({ node, cause }) => node === name && cause !== 'vote-lock')) return null;
+  return `${name} may stand for election first, which adds about 10 s to the outage; pgkeeper priority ${name} 0 prevents that`;
 }
 
 /** States of a node that is to be promoted and is not yet, for a cause that no server shows. */

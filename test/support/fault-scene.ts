@@ -164,9 +164,10 @@ export class FaultScene {
   async crashMaster(what: 'server' | 'host'): Promise<Forecast> {
     const forecast = await forecastOn(this.master);
     this.strike();
-    this.#crash = { forecast, at: this.since, advisedAt: Number.POSITIVE_INFINITY };
     if (what === 'host') await this.killAll(this.master);
     else this.master.server.kill();
+    // Not `since`: the master acknowledges rows until the signal arrives.
+    this.#crash = { forecast, at: performance.now(), advisedAt: Number.POSITIVE_INFINITY };
     return forecast;
   }
 
