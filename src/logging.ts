@@ -19,10 +19,13 @@ function prettyLine(json: string): string {
   return `${at} ${mark} ${node ?? ''}: ${msg ?? ''}${error === undefined ? '' : ` (${error})`}\n`;
 }
 
-export function createLogger(level: string, node: string, pretty: boolean): Logger {
-  const destination = {
-    write: (line: string) => void process.stdout.write(pretty ? prettyLine(line) : line),
-  };
+export function createLogger(
+  level: string,
+  node: string,
+  pretty: boolean,
+  write: (text: string) => void,
+): Logger {
+  const destination = { write: (line: string) => write(pretty ? prettyLine(line) : line) };
   return pino({ level, base: { node }, timestamp: () => `,"time":${Date.now()}` }, destination);
 }
 

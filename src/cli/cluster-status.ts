@@ -21,6 +21,8 @@ export interface NodeStatus {
   readonly heard_of_master: string | null;
   /** Is a worker seen beside this server? */
   readonly worker: boolean;
+  /** What its worker reports about the disks of the data directory and pg_wal; null = no trouble. */
+  readonly disk: 'stalled' | 'full' | null;
   /** Why it could not be reached. */
   readonly error: string | null;
 }

@@ -1,5 +1,6 @@
 /** `pgkeeper guard`: started by a worker, not by people. */
 import { createLogger, goOnWithoutReader } from '../logging.js';
+import { logWriter } from '../process/disk/log-relay.js';
 import { runGuard } from '../process/guard/guard.js';
 import { type ExitCode, exitCodes } from './exit-codes.js';
 
@@ -12,7 +13,7 @@ export async function runGuardCommand(options: GuardCommandOptions): Promise<Exi
   const { dataDirectory, nodeName } = options;
   process.title = `pg_keeper: ${nodeName} (guard)`;
   goOnWithoutReader();
-  const logger = createLogger('info', nodeName, process.stdout.isTTY === true);
+  const logger = createLogger('info', nodeName, process.stdout.isTTY === true, logWriter(dataDirectory));
   await runGuard({ dataDirectory, log: (reason, message) => logger.warn({ reason }, message) });
   return exitCodes.done;
 }

@@ -6,7 +6,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { maskConninfo, withKeywords } from '../core/conninfo.js';
 import { targetOf } from '../postgres/connect.js';
-import { speaksProtocol } from '../postgres/failure.js';
+import { isSilence } from '../postgres/failure.js';
 import { lastValue } from '../process/configuration-file.js';
 import { readControlFile } from '../process/control-file.js';
 import { type DataDirectory, localConninfo, readDataDirectory } from '../process/data-directory.js';
@@ -40,7 +40,7 @@ export async function lookFromAnywhere(conninfo: string): Promise<LookFrom> {
     asked = await connect(conninfo);
   } catch (error) {
     // One that refuses to let us in is not down.
-    if (!(error instanceof ConnectionFailure) || speaksProtocol(error.kind)) throw error;
+    if (!(error instanceof ConnectionFailure) || !isSilence(error.kind)) throw error;
     if (hostsOf(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
     const directory = ownDirectory(conninfo);
     if (directory === null)

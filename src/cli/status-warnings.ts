@@ -2,6 +2,7 @@
 import { isForeign } from '../core/foreign-server.js';
 import { openRequest, pauseOf } from '../core/plan.js';
 import type { Registry } from '../core/types.js';
+import { diskFindings } from './check/check-disk.js';
 import { answered, type ClusterLook, holdsCommits, strangerText, syncOf } from './cluster-look.js';
 import type { NodeStatus } from './cluster-status.js';
 import { neverPromoted } from './never-promoted.js';
@@ -23,6 +24,7 @@ export function warningsOf(cluster: ClusterLook, nodes: readonly NodeStatus[]): 
     if (!node.reachable) warnings.push(`${node.name} cannot be reached from here: ${node.error}`);
     else if (!node.worker && node.role !== 'witness') warnings.push(`${node.name} has no running worker`);
   }
+  for (const { text, mend } of diskFindings(cluster)) warnings.push(`${text}; ${mend}`);
   warnings.push(...strayWarnings(cluster, nodes));
   if (!writable.some((node) => node.name === registry.master))
     for (const node of nodes)

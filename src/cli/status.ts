@@ -6,6 +6,7 @@ import { pauseOf } from '../core/plan.js';
 import type { Registry } from '../core/types.js';
 import { neededOf } from '../core/votes/lease.js';
 import { streamsFrom } from '../core/watch/suspicion.js';
+import { diskTroubleOf } from './check/check-disk.js';
 import {
   answered,
   type ClusterLook,
@@ -71,6 +72,7 @@ function nodeStatus(cluster: ClusterLook, node: NodeLook, master: Answered | nul
     lease: look?.voteHolder ?? null,
     heard_of_master: isWitness || look === null ? null : heardOfMaster(cluster.registry, look),
     worker: !isWitness && state !== null,
+    disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
     error: node.look.kind === 'silent' ? failureText(node.look.failure) : null,
   };
 }
@@ -104,6 +106,11 @@ function lagOf(node: NodeLook, master: Answered | null): number | null {
   return behind > 0n ? Number(behind) : 0;
 }
 
+function stateText({ state, disk, reachable, worker, role }: NodeStatus): string {
+  if (disk !== null) return `${state} (disk ${disk})`;
+  return reachable && !worker && role !== 'witness' ? `${state} (no worker)` : state;
+}
+
 export function statusLines(status: ClusterStatus): readonly string[] {
   const { quorum } = status;
   const master = status.nodes.find(({ name }) => name === status.master);
@@ -117,7 +124,7 @@ export function statusLines(status: ClusterStatus): readonly string[] {
   const rows = status.nodes.map((node) => [
     node.name,
     node.role,
-    node.reachable && !node.worker && node.role !== 'witness' ? `${node.state} (no worker)` : node.state,
+    stateText(node),
     node.reachable,
     node.is_nextmaster ? 'next' : null,
     node.is_sync ? 'sync' : null,

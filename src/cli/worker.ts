@@ -7,11 +7,16 @@ import { slotNameOf } from '../core/slots/slot-names.js';
 import { type CoreSettings, pollDeadlineMs, startupPolls } from '../core/types.js';
 import { createLogger, decisionLog, goOnWithoutReader, type Logger } from '../logging.js';
 import type { Emit, Ports } from '../ports.js';
+import { DiskNotices } from '../postgres/disk-notices.js';
 import { PostgresNotifications } from '../postgres/notifications.js';
 import { PgBouncerPools } from '../postgres/pools.js';
 import { PostgresProbe } from '../postgres/probe.js';
 import { PostgresVoterSessions } from '../postgres/voter-sessions.js';
 import { systemClock } from '../process/clock.js';
+import { Disk } from '../process/disk/disk.js';
+import { DiskProbe } from '../process/disk/disk-probe.js';
+import { markBoundMs } from '../process/disk/frozen-fence.js';
+import { logWriter } from '../process/disk/log-relay.js';
 import { GuardLink } from '../process/guard/guard-link.js';
 import { CommandHooks } from '../process/hook.js';
 import { LocalServer } from '../process/own-server.js';
@@ -60,6 +65,9 @@ class Daemon {
   readonly #worker: Worker;
   readonly #service: ServiceManager;
   readonly #upkeep: WorkerUpkeep;
+  #diskProbe: DiskProbe | null = null;
+  /** The server runs and is a node of a cluster. */
+  #isServing = false;
   /** The name, the place and the way to the server stay as they were at the start. */
   #settings: Settings;
   #core: CoreSettings;
@@ -79,7 +87,8 @@ class Daemon {
     this.#settings = settings;
     this.#core = coreSettingsOf(settings);
     this.#hear(loaded);
-    this.#logger = createLogger(settings.logLevel, settings.nodeName, process.stdout.isTTY === true);
+    const write = logWriter(settings.dataDirectory ?? '');
+    this.#logger = createLogger(settings.logLevel, settings.nodeName, process.stdout.isTTY === true, write);
     this.#service = new ServiceManager(process.env, (message) => this.#logger.warn(message));
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
@@ -116,6 +125,9 @@ class Daemon {
       stopCommand: () => this.#settings.stopCommand,
       lostWalLimitBytes: () => this.#settings.lostWalLimitBytes,
     });
+    const disk = new Disk(dataDirectory());
+    const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
+    this.#diskProbe = this.#probeOf(disk, server, emit);
     const hooks = {
       nodeName,
       commands: () => ({
@@ -158,13 +170,29 @@ class Daemon {
           nodeName,
         ],
         log: (message) => this.#logger.warn(message),
+        isDiskStalled: () => disk.waitingMs('data') > markBoundMs,
       }),
       notifications: new PostgresNotifications(ownConninfo, deadlineMs, emit),
-      server: new LocalServer(control, { nodeName, ownConninfo }, emit),
+      server,
       hooks: new CommandHooks(hooks, emit),
       pools: new PgBouncerPools({ nodeName, consoles: () => this.#settings.pgbouncer }, emit),
       log: decisionLog(this.#logger),
     };
+  }
+
+  #probeOf(disk: Disk, server: LocalServer, emit: Emit): DiskProbe {
+    const { nodeName, ownConninfo } = this.#settings;
+    const notices = new DiskNotices(nodeName, () =>
+      server.nodes().map(({ name, conninfo }) => (name === nodeName ? ownConninfo : conninfo)),
+    );
+    return new DiskProbe({
+      disk,
+      emit,
+      failoverMs: () => this.#failoverMs(),
+      mayWrite: () => this.#isServing,
+      warn: (message) => this.#logger.warn(message),
+      onTroubles: (troubles) => notices.show(troubles),
+    });
   }
 
   run(): Promise<ExitCode> {
@@ -173,6 +201,7 @@ class Daemon {
         if (this.#stopping) return;
         this.#stopping = true;
         this.#upkeep.stop();
+        this.#diskProbe?.stop();
         endWatch();
         const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
         Promise.race([Promise.all([this.#worker.stop(), this.#service.stopping()]), bound]).then(
@@ -205,6 +234,7 @@ class Daemon {
       this.#logger.info(shownSettings(this.#settings), `settings: T = ${this.#failoverMs()} ms`);
       this.#worker.start();
       this.#upkeep.start();
+      this.#diskProbe?.check();
       const endWatch = this.#service.watch(() => this.#worker.takesTurns());
       setTimeout(() => this.#service.ready(), readyBoundMs).unref();
     });
@@ -220,6 +250,10 @@ class Daemon {
     const { state, nodes, hasRole } = view;
     this.#upkeep.show(view);
     this.#shownState = hasRole ? state : '';
+    const wasServing = this.#isServing;
+    this.#isServing = hasRole && nodes > 0 && !['unreachable', 'fenced', 'rejoining'].includes(state);
+    // At once: a full disk that has crashed the server may have room again after the restart.
+    if (this.#isServing !== wasServing) this.#diskProbe?.check();
     const text = `${this.#settings.nodeName} (${state}, ${nodes})`;
     process.title = `pg_keeper: ${text}`;
     this.#service.status(text);

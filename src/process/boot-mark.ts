@@ -3,7 +3,7 @@
  * later one before its worker is there knows nothing of what happened meanwhile: it may come up as a standby only
  * (`pgkeeper fence-after-boot`).
  */
-import { realpathSync, rmSync } from 'node:fs';
+import { existsSync, realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from './configuration-change.js';
 import { textOf } from './text-of.js';
@@ -33,6 +33,12 @@ function keptBoot(dataDirectory: string): Boot | null {
   } catch {
     return null;
   }
+}
+
+/** Whether rememberBoot (`isKept`) or forgetBoot would change nothing. */
+export function isBootRemembered(dataDirectory: string, isKept: boolean): boolean {
+  if (!isKept) return !existsSync(pathOf(dataDirectory));
+  return existsSync(dataDirectory) && keptInBoot(dataDirectory) === 'this';
 }
 
 /** Written once a boot. Throws where it cannot be written. */

@@ -6,7 +6,7 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
-import { forgetBoot, rememberBoot } from './boot-mark.js';
+import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
 import { replaceFile } from './configuration-change.js';
 import { textOf } from './text-of.js';
 
@@ -21,14 +21,27 @@ function pathOf(dataDirectory: string): string {
   return join(dataDirectory, 'pgkeeper.nodes');
 }
 
+function fileText(nodes: readonly KnownNode[]): string {
+  return `${JSON.stringify(nodes.map(({ name, conninfo }) => ({ name, conninfo })))}\n`;
+}
+
+/** Whether rememberNodes would change nothing. Reads only. */
+export function isRemembered(
+  dataDirectory: string,
+  nodes: readonly KnownNode[],
+  isKept: boolean | null,
+): boolean {
+  if (isKept !== null && !isBootRemembered(dataDirectory, isKept)) return false;
+  return nodes.length === 0 || textOf(pathOf(dataDirectory)) === fileText(nodes);
+}
+
 /** And whether a boot may fence this server, null where that is not known. Written only where something changed. Never throws: it is for a bad day, and no reason for one. */
 export function rememberNodes(
   dataDirectory: string,
   nodes: readonly KnownNode[],
   isKept: boolean | null,
 ): void {
-  const known = nodes.map(({ name, conninfo }) => ({ name, conninfo }));
-  const text = `${JSON.stringify(known)}\n`;
+  const text = fileText(nodes);
   try {
     if (isKept === true) rememberBoot(dataDirectory);
     if (isKept === false) forgetBoot(dataDirectory);

@@ -1,5 +1,7 @@
 /** The OwnServer port over ServerControl: each request once at a time, every outcome an event. */
 
+import { existsSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { RejoinMode } from '../core/effects.js';
 import { maskedMessageOf } from '../core/error-text.js';
 import type { LostWal } from '../core/events.js';
@@ -9,19 +11,27 @@ import type { Emit, OwnServer } from '../ports.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
-import type { KnownNode } from './known-nodes.js';
+import type { Disk } from './disk/disk.js';
+import { markAfterThaw, markBoundMs, requestStandbySignal } from './disk/frozen-fence.js';
+import { isRemembered, type KnownNode } from './known-nodes.js';
+import { isKilled, killServer, serverProcesses } from './processes.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
 import type { ServerControl } from './server-control.js';
 
 const endBoundMs = 10_000;
 const startBoundMs = 60_000;
+const killedPollMs = 100;
 
 export class LocalServer implements OwnServer {
   readonly #control: ServerControl;
   readonly #nodeName: string;
   readonly #emit: Emit;
   readonly #ownConninfo: string;
-  #hasNodes = false;
+  readonly #disk: Disk;
+  /** The last that the core has told. */
+  #nodes: readonly KnownNode[] = [];
+  #isKept: boolean | null = null;
+  #isRemembering = false;
   /** How often the server was to be fenced: a start as master that has waited over one of them would take the mark away. */
   #retirements = 0;
   /** Told with the start that succeeds, which may not be the first one after it. */
@@ -30,15 +40,18 @@ export class LocalServer implements OwnServer {
   #stopped: CleanStop | null = null;
   /** What markFenced could not write. */
   #unmarked: { readonly names: string | null } | null = null;
+  /** Writes those marks when a frozen data directory has thawed. */
+  #lateMark: Promise<void> | null = null;
 
   constructor(
     control: ServerControl,
-    own: { readonly nodeName: string; readonly ownConninfo: string },
+    own: { readonly nodeName: string; readonly ownConninfo: string; readonly disk: Disk },
     emit: Emit,
   ) {
     this.#control = control;
     this.#nodeName = own.nodeName;
     this.#ownConninfo = own.ownConninfo;
+    this.#disk = own.disk;
     this.#emit = emit;
   }
 
@@ -51,7 +64,7 @@ export class LocalServer implements OwnServer {
           kind: 'server-inspected',
           // A fenced server was stopped by a worker that did not live to go on: it is started, not left alone.
           // One that was never a node is no worker's business, however it ended: nobody would lead it out of recovery again.
-          server: server.fenced || (!server.clean && this.#isNode()) ? 'crashed' : 'stopped-clean',
+          server: server.fenced || (!server.clean && this.nodes().length > 0) ? 'crashed' : 'stopped-clean',
           standby: server.standbySignal,
           isFenced: server.fenced,
         });
@@ -60,21 +73,23 @@ export class LocalServer implements OwnServer {
     );
   }
 
-  /** Dead first, then marked: votes are given back only when both are done. */
+  /** Dead first, then marked: votes are given back only when both are done, or the disk takes no marks. */
   retire(names: string | null): void {
     this.#retirements += 1;
     const retired = async () => {
-      if (this.#stopped?.holds() === true) return this.#mark(names);
+      if (this.#stopped?.holds() === true)
+        return this.#mark(names, await this.#disk.responds('data', markBoundMs));
       // First of all, so that a supervisor's restart between the two steps brings up no master.
       // A disk that takes no file must not keep the server alive, so it does not matter here whether this works.
-      await this.#control.hinderWritableStart();
-      if (!(await this.#control.endAllProcesses(endBoundMs)))
-        throw new Error('processes of the server are left');
+      if (!(await requestStandbySignal(this.#disk))) await this.#control.hinderWritableStart();
+      const killed = killServer(this.#disk.dataDirectory, endBoundMs);
+      const responds = this.#disk.responds('data', markBoundMs);
+      if (!(await killed)) throw new Error('processes of the server are left');
       if (await this.#takesWrites())
         throw new Error(
           'the server still takes writes, and its processes are not found by its data directory',
         );
-      this.#mark(names);
+      this.#mark(names, await responds);
     };
     retired().then(
       () => this.#emit({ kind: 'server-retired', ok: true, detail: '' }),
@@ -83,7 +98,17 @@ export class LocalServer implements OwnServer {
   }
 
   /** Where nothing can be written no server can be started either: nobody has to wait for this mark. */
-  #mark(names: string | null): void {
+  #mark(names: string | null, diskResponds: boolean): void {
+    if (!diskResponds) {
+      this.#unmarked = { names };
+      this.#lateMark ??= markAfterThaw(this.#disk, () => this.#markIfUnmarked())
+        // The next start tries again, and reports the error.
+        .catch(() => undefined)
+        .finally(() => {
+          this.#lateMark = null;
+        });
+      return;
+    }
     try {
       this.#control.markFenced(names);
       this.#unmarked = null;
@@ -91,6 +116,23 @@ export class LocalServer implements OwnServer {
       if (!takesNoWrites(error)) throw error;
       this.#unmarked = { names };
     }
+  }
+
+  #markIfUnmarked(): void {
+    if (this.#unmarked !== null) this.#control.markFenced(this.#unmarked.names);
+    this.#unmarked = null;
+  }
+
+  /**
+   * Starting and rejoining write synchronously, so they wait here for a frozen disk. A killed process may
+   * still finish a write at the thaw, so they wait for that too.
+   */
+  async #untilDiskIsUsable(): Promise<void> {
+    await this.#disk.untilResponding();
+    await this.#lateMark;
+    const { dataDirectory } = this.#disk;
+    while (existsSync(dataDirectory) && serverProcesses(dataDirectory).some(isKilled))
+      await delay(killedPollMs);
   }
 
   /** Its directory may have been replaced, or its processes be out of sight: who still answers is not dead. */
@@ -133,8 +175,8 @@ export class LocalServer implements OwnServer {
       const stopped = this.#stopped;
       this.#stopped = null;
       await stopped?.untilGone(as === 'standby');
-      if (this.#unmarked !== null) this.#control.markFenced(this.#unmarked.names);
-      this.#unmarked = null;
+      await this.#untilDiskIsUsable();
+      this.#markIfUnmarked();
       const made = await finishUnfinished(this.#control, this.#nodeName);
       if (made !== '') this.#madeAnew = made;
       if (as === 'master' && this.#retirements !== retirements) throw new Error(fencedMeanwhile);
@@ -170,7 +212,8 @@ export class LocalServer implements OwnServer {
       },
       onNote: (note: Note) => this.#emit({ kind: 'note', ...note }),
     };
-    rejoinServer(this.#control, request).then(
+    const rejoined = this.#untilDiskIsUsable().then(() => rejoinServer(this.#control, request));
+    rejoined.then(
       (detail) => this.#emit({ kind: 'server-rejoined', ok: true, detail, lost }),
       (error: unknown) =>
         this.#emit({
@@ -191,13 +234,23 @@ export class LocalServer implements OwnServer {
   }
 
   remember(nodes: readonly KnownNode[], isKept: boolean | null): void {
-    this.#hasNodes ||= nodes.length > 0;
-    this.#control.remember(nodes, isKept);
+    if (nodes.length > 0) this.#nodes = nodes;
+    this.#isKept = isKept ?? this.#isKept;
+    if (this.#isRemembering || isRemembered(this.#disk.dataDirectory, nodes, isKept)) return;
+    this.#isRemembering = true;
+    // The files are written synchronously, so a test write goes first.
+    this.#disk
+      .write('data')
+      .done.then(() => {
+        this.#isRemembering = false;
+        this.#control.remember(this.#nodes, this.#isKept);
+      })
+      .catch(() => undefined);
   }
 
-  /** By what this worker has heard, or one before it has left in the data directory. */
-  #isNode(): boolean {
-    return this.#hasNodes || this.#control.nodes().length > 0;
+  /** As the core has told this worker, or as an earlier worker has left them in the data directory. */
+  nodes(): readonly KnownNode[] {
+    return this.#nodes.length > 0 ? this.#nodes : this.#control.nodes();
   }
 
   endWalReceiver(): void {

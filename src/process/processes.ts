@@ -159,6 +159,39 @@ export async function endAllProcesses(dataDirectory: string, boundMs: number): P
   }
 }
 
+/** A process that waits for a healthy disk is gone sooner than this after SIGKILL. */
+const stuckAfterMs = 100;
+const sigkillBit = 1n << 8n;
+
+const statusOf = ({ pid }: ServerProcess) => textOf(`/proc/${pid}/status`);
+
+/** SIGKILL is pending. */
+export function isKilled(one: ServerProcess): boolean {
+  const pending = [...statusOf(one).matchAll(/^(?:SigPnd|ShdPnd):\s+([0-9a-f]+)$/gm)];
+  return pending.some(([, mask]) => (BigInt(`0x${mask}`) & sigkillBit) !== 0n);
+}
+
+/**
+ * Killed and in uninterruptible sleep, as on a frozen file system. Such a process never runs its own code
+ * again, so it acknowledges nothing. It may still finish the write that it is waiting for.
+ */
+export function countsAsEnded(one: ServerProcess): boolean {
+  return isKilled(one) && /^State:\s+D/m.test(statusOf(one));
+}
+
+/**
+ * Like endAllProcesses, but killed processes that wait for a disk count as ended. That is enough for fencing.
+ * It is not enough for changing or starting the data directory.
+ */
+export async function killServer(dataDirectory: string, boundMs: number): Promise<boolean> {
+  const until = performance.now() + boundMs;
+  do {
+    if (await endAllProcesses(dataDirectory, stuckAfterMs)) return true;
+    if (serverProcesses(dataDirectory).every(countsAsEnded)) return true;
+  } while (performance.now() < until);
+  return false;
+}
+
 /** Ends the WAL receiver, so that the startup process asks primary_conninfo again. */
 export function endWalReceiver(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bwalreceiver\b/);

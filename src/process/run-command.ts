@@ -20,6 +20,8 @@ export interface CommandOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** Runs as the owner of that path when this process is root. */
   readonly asOwnerOf?: string;
+  /** Default: the root directory, so that the program keeps no file system busy. */
+  readonly cwd?: string;
   /** All of stdout and stderr, in pieces as they come. */
   readonly onOutput?: (text: string) => void;
   /** Ends only with the last word: of programs that leave nothing running behind. */
@@ -66,7 +68,9 @@ function switched(
 function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.ProcessEnv {
   const own = Object.entries(process.env);
   // A server outlives the worker that starts it, and hands its environment on: the worker's settings and passwords are not for it.
-  const isForServers = ([name]: readonly [string, unknown]) => !/^(PGKEEPER_|PGPASSWORD$)/.test(name);
+  // With PGHOSTADDR it would stream from that address, whatever host primary_conninfo names.
+  const isForServers = ([name]: readonly [string, unknown]) =>
+    !/^(PGKEEPER_|PGPASSWORD$|PGHOSTADDR$)/.test(name);
   const inherited = options.asOwnerOf === undefined ? own : own.filter(isForServers);
   const environment: NodeJS.ProcessEnv = { ...Object.fromEntries(inherited), ...options.environment };
   // libpq looks for .pgpass in HOME first; without it, in the home of the user it runs as.
@@ -96,7 +100,7 @@ export function runProgram(
     let timedOut = false;
     const child = started(call.program, call.args, {
       ...call.identity,
-      cwd: '/',
+      cwd: options.cwd ?? '/',
       env: environmentFor(options, identity.uid !== undefined),
       stdio: ['ignore', 'pipe', 'pipe'],
       // A group of its own, so that the deadline ends what the command has started as well.

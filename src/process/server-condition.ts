@@ -5,7 +5,7 @@ import { isMarkedFenced, wasHandingOver } from './clean-stop.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { finishSwap, readUnfinished } from './copy/unfinished-data.js';
-import { serverProcesses } from './processes.js';
+import { countsAsEnded, serverProcesses } from './processes.js';
 
 export type ServerCondition =
   | { readonly kind: 'running' }
@@ -18,9 +18,11 @@ export type ServerCondition =
       readonly unfinished: boolean;
     };
 
+const isRunning = (data: string) => !serverProcesses(data).every(countsAsEnded);
+
 export function inspectServer(data: string): ServerCondition {
   finishSwap(data);
-  if (serverProcesses(data).length > 0) return { kind: 'running' };
+  if (isRunning(data)) return { kind: 'running' };
   restoreFromAside(data);
   if (readUnfinished(data) !== null)
     return { kind: 'stopped', clean: false, standbySignal: true, fenced: true, unfinished: true };
@@ -29,7 +31,7 @@ export function inspectServer(data: string): ServerCondition {
   const standbySignal = !handingOver && existsSync(join(data, 'standby.signal'));
   const clean = isCleanEnd(readControlFile(data).state);
   // Looked at again after the files: a server that was started meanwhile is not stopped.
-  if (serverProcesses(data).length > 0) return { kind: 'running' };
+  if (isRunning(data)) return { kind: 'running' };
   const fenced = isMarkedFenced(data) || handingOver;
   return { kind: 'stopped', clean, standbySignal, fenced, unfinished: false };
 }

@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { Disk } from '../../src/process/disk/disk.js';
 import { LocalServer } from '../../src/process/own-server.js';
 import { serverProcesses } from '../../src/process/processes.js';
 import { createServerControl } from '../../src/process/server-control.js';
@@ -71,7 +72,7 @@ test('a connection that says nothing does not keep the stopped server from its n
 test('one that was started and promoted since is not, though it shows no recovery any more', async () => {
   const { master } = servers;
   const events = new EventEmitter();
-  const own = { nodeName: 'n1', ownConninfo: master.conninfo() };
+  const own = { nodeName: 'n1', ownConninfo: master.conninfo(), disk: new Disk(master.dataDirectory) };
   const server = new LocalServer(control, own, (event) => events.emit(event.kind, event));
   server.stop(boundMs);
   await once(events, 'server-stopped');

@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { Disk } from '../../src/process/disk/disk.js';
 import { LocalServer } from '../../src/process/own-server.js';
 import { createServerControl } from '../../src/process/server-control.js';
 
@@ -21,7 +22,7 @@ test('a server that is fenced while its start as master waits stays fenced', asy
   });
   const untilGone = async () => void (await once(events, 'stop_command ends'));
   control.stopCleanly = async () => ({ end: 1n, holds: () => true, untilGone });
-  const own = { nodeName: 'n1', ownConninfo: `host=${data}` };
+  const own = { nodeName: 'n1', ownConninfo: `host=${data}`, disk: new Disk(data) };
   const server = new LocalServer(control, own, (event) => events.emit(event.kind, event));
 
   server.stop(1000);

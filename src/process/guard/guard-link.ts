@@ -15,6 +15,8 @@ export interface GuardLinkOptions {
   /** Program and arguments that run the guard. */
   readonly command: readonly [string, ...string[]];
   readonly log: (message: string) => void;
+  /** Whether a write to the data directory would block the worker. */
+  readonly isDiskStalled?: () => boolean;
 }
 
 const retryMs = 250;
@@ -114,7 +116,7 @@ export class GuardLink implements Guard {
   /** People have replaced the data directory under this worker, and with it the place where a guard is met. */
   #isElsewhere(): boolean {
     try {
-      return guardMeeting(this.#options.dataDirectory()).secret !== this.#secret;
+      return this.#readMeeting().secret !== this.#secret;
     } catch {
       return false;
     }
@@ -136,10 +138,14 @@ export class GuardLink implements Guard {
     }, aheadMs).unref();
   }
 
+  #readMeeting(): GuardMeeting {
+    return guardMeeting(this.#options.dataDirectory(), this.#options.isDiskStalled?.() !== true);
+  }
+
   /** Null while the data directory cannot be read; tried again. */
   #meeting(): GuardMeeting | null {
     try {
-      return guardMeeting(this.#options.dataDirectory());
+      return this.#readMeeting();
     } catch (error) {
       this.#options.log(`the guard cannot be reached: ${messageOf(error)}`);
       this.#timer = setTimeout(() => this.#connect(), startBoundMs);

@@ -14,9 +14,10 @@ export interface GuardMeeting {
   readonly secret: string;
 }
 
-export function guardMeeting(dataDirectory: string): GuardMeeting {
+/** The first call for a data directory creates the file. Without `mayWrite` it throws instead. */
+export function guardMeeting(dataDirectory: string, mayWrite = true): GuardMeeting {
   const path = join(dataDirectory, 'pgkeeper.guard');
-  if (!existsSync(path)) replaceFile(path, randomBytes(24).toString('hex'));
+  if (mayWrite && !existsSync(path)) replaceFile(path, randomBytes(24).toString('hex'));
   const secret = readFileSync(path, 'utf8').trim();
   const key = createHash('sha256')
     .update(`${realpathSync(dataDirectory)} ${secret}`)

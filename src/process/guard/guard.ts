@@ -7,8 +7,10 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../../core/types.js';
 import { bareControl } from '../bare-control.js';
+import { Disk } from '../disk/disk.js';
+import { markAfterThaw, markBoundMs } from '../disk/frozen-fence.js';
 import { HeldDirectory } from '../held-directory.js';
-import { serverProcesses } from '../processes.js';
+import { killServer, serverProcesses } from '../processes.js';
 import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.js';
 
 /** Looked at so often, since a timer that was set before the machine slept fires late. */
@@ -140,7 +142,7 @@ class ServerGuard {
     // First what keeps a supervisor from bringing up a master in between. The end waits neither for a disk nor for a reader of the log: the
     // marks are made durable after it, and tried until they stand.
     await control.hinderWritableStart();
-    const end = () => this.#endsProcesses(() => control.endAllProcesses(endBoundMs));
+    const end = () => this.#endsProcesses(() => killServer(this.#path(), endBoundMs));
     let isEnded = end();
     log(
       'guard-ends-server',
@@ -158,7 +160,13 @@ class ServerGuard {
       log('guard-failed', 'processes of the server are left; trying on');
       isEnded = end();
     }
-    for (let tries = 0; !marked() && tries < markTries; tries++) await delay(lookMs);
+    const disk = new Disk(this.#path());
+    let isMarked = false;
+    const mark = () => {
+      isMarked = marked();
+    };
+    if (!(await disk.responds('data', markBoundMs))) await markAfterThaw(disk, mark);
+    for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(lookMs);
     log('guard-ended-server', 'the server is gone; it comes back as a standby only');
     this.#leave();
   }

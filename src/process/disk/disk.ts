@@ -1,0 +1,90 @@
+/**
+ * The disks of the local server: does a write there finish?
+ *
+ * A child process does each test write. A thread that waits for a frozen file system cannot be killed, so it
+ * would keep the worker from exiting, and the worker's sockets would stay open.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '../../core/error-text.js';
+import { describeFailure, runProgram } from '../run-command.js';
+
+export type DiskPlace = 'data' | 'wal';
+
+/**
+ * The files stay and are overwritten in place: that works on a full disk, and no backup sees a file vanish.
+ * The one for the WAL is hidden in archive_status, so that nothing that lists WAL segments finds it.
+ */
+const testFiles: Readonly<Record<DiskPlace, string>> = {
+  data: 'pgkeeper.probe',
+  wal: 'pg_wal/archive_status/.pgkeeper.probe',
+};
+
+export interface TestWrite {
+  /** Monotonic ms. */
+  readonly startedAt: number;
+  /** Resolves with null, or with why the write failed. Never rejects. */
+  readonly done: Promise<string | null>;
+}
+
+export class Disk {
+  readonly dataDirectory: string;
+  readonly #running = new Map<DiskPlace, TestWrite>();
+  #flush: 'fdatasync' | 'fsync' = 'fdatasync';
+
+  constructor(dataDirectory: string) {
+    this.dataDirectory = dataDirectory;
+  }
+
+  pathOf(place: DiskPlace): string {
+    return place === 'data' ? this.dataDirectory : join(this.dataDirectory, 'pg_wal');
+  }
+
+  /** Starts a test write, or returns the one that is running: a frozen disk collects no processes. */
+  write(place: DiskPlace): TestWrite {
+    const running = this.#running.get(place);
+    if (running !== undefined) return running;
+    const startedAt = performance.now();
+    const done = this.#write(place)
+      .catch(messageOf)
+      .finally(() => this.#running.delete(place));
+    this.#running.set(place, { startedAt, done });
+    return { startedAt, done };
+  }
+
+  /** How long the running test write has been waiting; 0 if there is none. */
+  waitingMs(place: DiskPlace): number {
+    const running = this.#running.get(place);
+    return running === undefined ? 0 : performance.now() - running.startedAt;
+  }
+
+  /** Whether a test write ends within `boundMs` of its start. A write that fails has ended, too. */
+  responds(place: DiskPlace, boundMs: number): Promise<boolean> {
+    const { done } = this.write(place);
+    const leftMs = Math.max(0, boundMs - this.waitingMs(place));
+    return Promise.race([done.then(() => true), delay(leftMs, false, { ref: false })]);
+  }
+
+  /** Resolves when a test write has ended on both disks, however long that takes. */
+  async untilResponding(): Promise<void> {
+    await Promise.all([this.write('data').done, this.write('wal').done]);
+  }
+
+  async #write(place: DiskPlace): Promise<string | null> {
+    // An empty directory may be waiting for a base backup, and must stay empty.
+    if (!existsSync(join(this.dataDirectory, 'PG_VERSION'))) return null;
+    const dd = (flush: string) =>
+      runProgram(
+        'dd',
+        ['if=/dev/zero', `of=${testFiles[place]}`, 'bs=512', 'count=1', `conv=notrunc,${flush}`],
+        { deadlineMs: null, asOwnerOf: this.dataDirectory, cwd: this.dataDirectory },
+      );
+    const result = await dd(this.#flush);
+    if (result.ok) return null;
+    // The dd of BusyBox and of the BSDs has no fdatasync.
+    if (this.#flush === 'fsync' || !(await dd('fsync')).ok) return describeFailure('dd', result, null);
+    if (result.output.includes('fdatasync')) this.#flush = 'fsync';
+    return null;
+  }
+}
