@@ -30,9 +30,10 @@ keepServersInMemory();
 const paceOf = measurePace();
 
 /** As a reader wants them: one link, many links, one process, what runs out, several things at once. */
-const order = 'cuts five-hosts links freezes workers standbys clocks resources double-faults sync-off'.split(
-  ' ',
-);
+const order =
+  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources disks double-faults sync-off'.split(
+    ' ',
+  );
 const place = (file) => [...order, basename(file, '.test.js')].indexOf(basename(file, '.test.js'));
 const files = filesIn('faults', pattern).sort((a, b) => place(a) - place(b));
 if (files.length === 0)

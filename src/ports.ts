@@ -48,7 +48,8 @@ export interface Notifications {
 /** The PostgreSQL server beside the worker, as a set of processes and files. */
 export interface OwnServer {
   inspect(): void;
-  retire(names: string | null): void;
+  /** `diverged`: a standby has WAL that this server lacks, and the mark says so. */
+  retire(names: string | null, diverged?: boolean): void;
   /** As a master only where its own worker stopped it and still holds the lease. */
   start(as: 'standby' | 'master'): void;
   checkpoint(deadlineMs: number): void;

@@ -79,6 +79,7 @@ class Daemon {
   #stopping = false;
   readonly #handover: boolean;
   #told = false;
+  #loggedNotes: readonly string[] = [];
   #end: (code: ExitCode) => void = () => undefined;
 
   constructor(request: LoadRequest, loaded: LoadedSettings, settings: Settings, handover: boolean) {
@@ -105,7 +106,7 @@ class Daemon {
       (emit) => this.#ports(emit),
       (view) => this.#show(view),
     );
-    for (const note of loaded.notes) this.#logger.warn(note);
+    this.#logNewNotes(loaded);
     const { watchdogMs } = this.#service;
     if (watchdogMs !== null && watchdogMs > settings.leaseTtlMs / 2)
       this.#logger.warn(
@@ -124,6 +125,7 @@ class Daemon {
       startCommand: () => this.#settings.startCommand,
       stopCommand: () => this.#settings.stopCommand,
       lostWalLimitBytes: () => this.#settings.lostWalLimitBytes,
+      onNote: (note) => emit({ kind: 'note', ...note }),
     });
     const disk = new Disk(dataDirectory());
     const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
@@ -283,6 +285,11 @@ class Daemon {
     );
   }
 
+  #logNewNotes({ notes }: LoadedSettings): void {
+    for (const note of notes) if (!this.#loggedNotes.includes(note)) this.#logger.warn(note);
+    this.#loggedNotes = notes;
+  }
+
   #hear({ server }: LoadedSettings): void {
     this.#serverAsked = server.kind === 'asked';
     if (server.kind === 'asked') this.#heard = server.heard;
@@ -291,6 +298,7 @@ class Daemon {
   #take(loaded: LoadedSettings): void {
     const isFirst = !this.#serverAsked;
     this.#hear(loaded);
+    this.#logNewNotes(loaded);
     // Its server was down when this worker started.
     if (isFirst && this.#serverAsked) void this.#endUnlessSeen();
     if (loaded.settings === null) {

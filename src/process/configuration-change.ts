@@ -19,22 +19,24 @@ import { open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseLine } from './configuration-file.js';
+import { bytesOfText, textOfBytes } from './raw-text.js';
+import { runProgram } from './run-command.js';
 
 /** Sets or removes (null) settings in an existing file of postgresql.auto.conf's kind; the old file stays until the new one is on disk. */
 export function changeConfiguration(path: string, changes: Readonly<Record<string, string | null>>): void {
-  const before = existsSync(path) ? readFileSync(path, 'utf8') : '';
+  const before = existsSync(path) ? textOfBytes(readFileSync(path)) : '';
   const kept = before.split('\n').filter((raw) => {
     const found = parseLine(raw);
-    return raw !== '' && !(found && found.name in changes);
+    return raw !== '' && !(found && Object.hasOwn(changes, found.name));
   });
   const added = Object.entries(changes).flatMap(([name, value]) =>
     value === null ? [] : [`${name} = ${quote(value)}`],
   );
-  replaceFile(path, `${[...kept, ...added].join('\n')}\n`);
+  replaceFile(path, bytesOfText(`${[...kept, ...added].join('\n')}\n`));
 }
 
 function quote(value: string): string {
-  return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;
+  return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
 }
 
 /** Makes an empty file where there is none, owned like its folder. Not durable, and so without waiting for the disk. */
@@ -48,11 +50,25 @@ export function createFile(path: string): void {
   }
 }
 
-/** The same, and resolves within `boundMs` whatever the disk does: who ends a server must not wait for a volume that takes no writes. */
+/**
+ * The same, and resolves within `boundMs` whatever the disk does. A child process creates the file. On a frozen
+ * disk it does not keep this process from exiting, and it creates the file at the moment of the thaw.
+ */
 export async function tryToCreateFile(path: string, boundMs: number): Promise<void> {
   const created = async () => {
-    const owner = await stat(dirname(path));
     // What is there may be a pipe (rewind.ts), and opening that would never end.
+    const args = ['-c', 'umask 077; test -e "$0" || : >> "$0"', path];
+    const { ok } = await runProgram('/bin/sh', args, { deadlineMs: null, asOwnerOf: dirname(path) });
+    // The host may have no memory left for a process.
+    if (!ok) await tryToCreateFileInThread(path, boundMs);
+  };
+  await Promise.race([created().catch(() => undefined), delay(boundMs, undefined, { ref: false })]);
+}
+
+/** Some milliseconds faster, but on a frozen disk this process cannot exit until the thaw. */
+export async function tryToCreateFileInThread(path: string, boundMs: number): Promise<void> {
+  const created = async () => {
+    const owner = await stat(dirname(path));
     const file = await open(path, 'ax', 0o600);
     try {
       if (process.getuid?.() === 0) await file.chown(owner.uid, owner.gid);

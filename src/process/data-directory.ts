@@ -5,6 +5,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { formatConninfo, keywordOf, withKeywords } from '../core/conninfo.js';
+import { parseInteger, parseList } from '../core/setting-values.js';
 import { defaultSocketFolder } from '../postgres/node-address.js';
 import { type FileContents, lastValue, readConfigurationFile } from './configuration-file.js';
 import { textOf } from './text-of.js';
@@ -111,9 +112,10 @@ export function localConninfo(directory: DataDirectory): string {
   const words = wordsOf(textOf(join(directory.path, 'postmaster.opts')));
   const { entries } = directory.contents;
   const option = (flag: string) => (words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined);
-  const port = runningPort?.trim() || option('-p') || lastValue(entries, 'port') || '5432';
+  const portText = runningPort?.trim() || option('-p') || lastValue(entries, 'port') || '5432';
+  const port = String(parseInteger(portText) ?? portText);
   const sockets = runningSocket?.trim() || option('-k') || lastValue(entries, 'unix_socket_directories');
-  const host = sockets === undefined ? defaultSocketFolder(port) : sockets.split(',')[0]?.trim();
+  const host = sockets === undefined ? defaultSocketFolder(port) : (parseList(sockets)[0] ?? '');
   return formatConninfo(
     new Map([...(host === undefined ? [] : [['host', host || 'localhost'] as const]), ['port', port]]),
   );

@@ -12,7 +12,7 @@ import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
 import type { Disk } from './disk/disk.js';
-import { markAfterThaw, markBoundMs, requestStandbySignal } from './disk/frozen-fence.js';
+import { markAfterThaw, markBoundMs } from './disk/frozen-fence.js';
 import { isRemembered, type KnownNode } from './known-nodes.js';
 import { isKilled, killServer, serverProcesses } from './processes.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
@@ -21,6 +21,12 @@ import type { ServerControl } from './server-control.js';
 const endBoundMs = 10_000;
 const startBoundMs = 60_000;
 const killedPollMs = 100;
+
+/** The arguments of markFenced. */
+interface Marks {
+  readonly names: string | null;
+  readonly diverged: boolean;
+}
 
 export class LocalServer implements OwnServer {
   readonly #control: ServerControl;
@@ -39,7 +45,7 @@ export class LocalServer implements OwnServer {
   /** The last processes of that server may still be there, and take no session. */
   #stopped: CleanStop | null = null;
   /** What markFenced could not write. */
-  #unmarked: { readonly names: string | null } | null = null;
+  #unmarked: Marks | null = null;
   /** Writes those marks when a frozen data directory has thawed. */
   #lateMark: Promise<void> | null = null;
 
@@ -74,14 +80,15 @@ export class LocalServer implements OwnServer {
   }
 
   /** Dead first, then marked: votes are given back only when both are done, or the disk takes no marks. */
-  retire(names: string | null): void {
+  retire(names: string | null, diverged = false): void {
+    const marks = { names, diverged: diverged || this.#unmarked?.diverged === true };
     this.#retirements += 1;
     const retired = async () => {
       if (this.#stopped?.holds() === true)
-        return this.#mark(names, await this.#disk.responds('data', markBoundMs));
+        return this.#mark(marks, await this.#disk.responds('data', markBoundMs));
       // First of all, so that a supervisor's restart between the two steps brings up no master.
       // A disk that takes no file must not keep the server alive, so it does not matter here whether this works.
-      if (!(await requestStandbySignal(this.#disk))) await this.#control.hinderWritableStart();
+      await this.#control.hinderWritableStart();
       const killed = killServer(this.#disk.dataDirectory, endBoundMs);
       const responds = this.#disk.responds('data', markBoundMs);
       if (!(await killed)) throw new Error('processes of the server are left');
@@ -89,7 +96,7 @@ export class LocalServer implements OwnServer {
         throw new Error(
           'the server still takes writes, and its processes are not found by its data directory',
         );
-      this.#mark(names, await responds);
+      this.#mark(marks, await responds);
     };
     retired().then(
       () => this.#emit({ kind: 'server-retired', ok: true, detail: '' }),
@@ -98,9 +105,9 @@ export class LocalServer implements OwnServer {
   }
 
   /** Where nothing can be written no server can be started either: nobody has to wait for this mark. */
-  #mark(names: string | null, diskResponds: boolean): void {
+  #mark(marks: Marks, diskResponds: boolean): void {
     if (!diskResponds) {
-      this.#unmarked = { names };
+      this.#unmarked = marks;
       this.#lateMark ??= markAfterThaw(this.#disk, () => this.#markIfUnmarked())
         // The next start tries again, and reports the error.
         .catch(() => undefined)
@@ -110,16 +117,16 @@ export class LocalServer implements OwnServer {
       return;
     }
     try {
-      this.#control.markFenced(names);
+      this.#control.markFenced(marks.names, marks.diverged);
       this.#unmarked = null;
     } catch (error) {
       if (!takesNoWrites(error)) throw error;
-      this.#unmarked = { names };
+      this.#unmarked = marks;
     }
   }
 
   #markIfUnmarked(): void {
-    if (this.#unmarked !== null) this.#control.markFenced(this.#unmarked.names);
+    if (this.#unmarked !== null) this.#control.markFenced(this.#unmarked.names, this.#unmarked.diverged);
     this.#unmarked = null;
   }
 

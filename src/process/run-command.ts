@@ -5,6 +5,7 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { messageOf } from '../core/error-text.js';
+import { shellCommandOf } from './raw-text.js';
 
 export interface CommandResult {
   readonly ok: boolean;
@@ -143,7 +144,7 @@ export function runProgram(
 }
 
 export function runShell(command: string, options: CommandOptions): Promise<CommandResult> {
-  return runProgram('/bin/sh', ['-c', command], options);
+  return runProgram('/bin/sh', ['-c', shellCommandOf(command)], options);
 }
 
 function endGroup(pid: number | undefined): void {

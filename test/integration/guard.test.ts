@@ -8,7 +8,7 @@ import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from '../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, leaseTtlMs, stepsOn } from '../support/failover-cluster.js';
-import { guardsOf } from '../support/guards.js';
+import { guardsOf, killGuards } from '../support/guards.js';
 import { everything } from '../support/part.js';
 import { RemovableProgram } from '../support/removable-program.js';
 
@@ -205,6 +205,8 @@ describe('the guard beside a master', {
     await three.untilAllVote(old.name);
     await until('it has a guard', () => guardsOf(old).length === 1);
     removable.remove();
+    // A standby has a guard ahead of time, which would go on after its promotion.
+    for (const node of three.cluster.nodes) if (node !== old) killGuards(node);
     const since = performance.now();
     await old.worker.kill();
     const next = await three.untilTakenOver(old, since);

@@ -12,6 +12,7 @@ import { programVersion } from '../version.js';
 import { ownWorkerFindings } from './check-agreement.js';
 import { findingsOfCluster } from './check-cluster.js';
 import { conninfoFindings } from './check-conninfos.js';
+import { diskFindings } from './check-disk.js';
 import type { ServerContext } from './check-facts.js';
 import { conninfoReaders, factsOf, openFor, type Reach, reachFrom, type ServerFacts } from './check-facts.js';
 import { fileFindings } from './check-files.js';
@@ -64,6 +65,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...strangerFindings(settings, registered),
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
+    ...(cluster === null ? [] : diskFindings(cluster)),
     ...(postmaster === null || settings.dataDirectory === null
       ? []
       : await fileFindings(ownName, settings.dataDirectory)),

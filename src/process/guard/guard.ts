@@ -3,10 +3,12 @@
  * because it was killed, hangs or is stopped. Needs no connection to anything; knows one deadline and one directory.
  */
 import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../../core/types.js';
 import { bareControl } from '../bare-control.js';
+import { tryToCreateFileInThread } from '../configuration-change.js';
 import { Disk } from '../disk/disk.js';
 import { markAfterThaw, markBoundMs } from '../disk/frozen-fence.js';
 import { HeldDirectory } from '../held-directory.js';
@@ -16,6 +18,7 @@ import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.j
 /** Looked at so often, since a timer that was set before the machine slept fires late. */
 const lookMs = 1000;
 const endBoundMs = 10_000;
+const signalBoundMs = 100;
 const markTries = 600;
 
 export interface GuardOptions {
@@ -141,7 +144,7 @@ class ServerGuard {
     const control = bareControl(() => this.#path());
     // First what keeps a supervisor from bringing up a master in between. The end waits neither for a disk nor for a reader of the log: the
     // marks are made durable after it, and tried until they stand.
-    await control.hinderWritableStart();
+    await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalBoundMs);
     const end = () => this.#endsProcesses(() => killServer(this.#path(), endBoundMs));
     let isEnded = end();
     log(
