@@ -90,7 +90,7 @@ function pausedReplay(node: string, { observation, obstacleFacts }: Answered): O
     node,
     cause: 'replay-paused',
     lasting: !mayResumeReplay,
-    text: `replay on ${node} is paused, and ${mayResumeReplay ? 'an election has to resume it first' : "the workers' role may not resume it"}`,
+    text: `replay on ${node} is paused, and ${mayResumeReplay ? 'an election has to resume it first' : "the workers' role may not resume it"} (if PostgreSQL paused it because a limit such as max_connections is lower than on the master, resuming shuts the server down: raise that limit and restart instead)`,
     mend: `on ${node}: SELECT pg_wal_replay_resume();`,
   };
 }

@@ -1,4 +1,6 @@
 /** The limits in which a standby must match its master, now and after pending restarts. Pure. */
+
+import { parseInteger } from '../../core/setting-values.js';
 import type { ServerFacts } from './check-facts.js';
 import { about, type Finding } from './finding.js';
 
@@ -23,9 +25,8 @@ export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[]
 }
 
 function valuesOf({ settings }: ServerFacts, name: string): { readonly now: number; readonly next: number } {
-  const setting = settings[name];
-  const [now, next] = [Number(setting?.value), Number((setting as { afterRestart?: string })?.afterRestart)];
-  return { now, next: Number.isNaN(next) ? now : next };
+  const now = Number(settings[name]?.value);
+  return { now, next: parseInteger(settings[name]?.afterRestart ?? '') ?? now };
 }
 
 function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): Finding | null {
