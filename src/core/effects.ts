@@ -138,7 +138,7 @@ export type Effect =
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }
   | { readonly kind: 'inspect-server' }
   /** Kill what is left of the own server and make sure it can only come back as a standby that follows nobody. */
-  | { readonly kind: 'retire-server'; readonly names: string | null }
+  | { readonly kind: 'retire-server'; readonly names: string | null; readonly diverged: boolean }
   /** As a standby always, but for a master that stopped its server itself and still holds the lease. */
   | { readonly kind: 'start-server'; readonly as: 'standby' | 'master' }
   /** A checkpoint of the own server, so that its stop has little left to write. */

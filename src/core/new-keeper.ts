@@ -35,6 +35,7 @@ export function newLink(voter: string, now: number): Link {
     trace: null,
     recognised: null,
     saidForeign: null,
+    comparedWithStart: null,
     saidFailure: null,
     startingSince: null,
   };

@@ -19,10 +19,14 @@ export interface Candidate extends LogEnd {
   readonly priority: number;
 }
 
+export const divergedObjection =
+  'was restored from an older state and needs a fresh copy (pg_keeper.diverged in postgresql.auto.conf)';
+
 /** Why that voter may not lead, said of it; null = it may. */
 export function objectionTo(voter: Voter, obs: Observation, registry: Registry): string | null {
   if (voter.kind !== 'node') return 'is a witness';
   if (!obs.inRecovery) return 'is writable, though it is not the master of the newest epoch';
+  if (obs.diverged === true) return divergedObjection;
   if (isInMaintenance(registry, voter.name)) return 'is in maintenance';
   if (priorityOf(registry, voter.name, obs.priority) === 0) return 'has priority 0: never master';
   // Fenced it may lead only where no other has what it has.
@@ -49,18 +53,34 @@ function isTooLate(obs: Observation): boolean {
   return toldOrigins(obs.primaryConninfo).some((told) => told.epoch < epoch);
 }
 
+/** On a timeline that no election accounts for: `pg_ctl promote` or `pg_promote()` made it, there or on its source. */
+export function isManualPromotion(obs: Observation): boolean {
+  const unfinished = unfinishedOf(obs);
+  return unfinished !== null && unfinished.epoch <= (obs.registry?.epoch ?? 0);
+}
+
+/** A manual promotion that left the timeline of `other` before the end of that log: it lacks WAL that `other` has. */
+export function forksBefore(obs: Observation, other: Observation): boolean {
+  const fork = forkOf(obs);
+  if (fork === null || other.diverged === true) return false;
+  return isSameReign(fork, logEndOf(other)) && fork.received < other.received;
+}
+
+/** Where the log of a manual promotion ends as far as the cluster is concerned. Null = it is none, or its fork is not known. */
+function forkOf(obs: Observation): LogEnd | null {
+  const timeline = obs.registry?.promotions.at(-1)?.timeline;
+  if (obs.forkedAt === undefined || timeline === undefined || !isManualPromotion(obs)) return null;
+  return { ...logEndOf(obs), timeline, received: obs.forkedAt, rowless: false };
+}
+
 /**
- * On a timeline that nobody has to wait for: its promotion came too late, or no election fought for it and it is shorter than `ours`, or older. Nothing
- * was proved before, and it lacks what this one has.
+ * On a timeline that nobody has to wait for: its promotion came too late, or it was made by hand and lacks WAL or
+ * cluster state that `ours` has.
  */
 export function isLostPromotion(obs: Observation, ours: Observation): boolean {
-  const unfinished = unfinishedOf(obs);
-  if (unfinished === null || obs.timeline <= ours.timeline) return false;
-  if (isTooLate(obs)) return true;
-  return (
-    (obs.received < ours.received || hasNewerQuorums(ours, obs.registry)) &&
-    unfinished.epoch <= (obs.registry?.epoch ?? 0)
-  );
+  if (!isRowless(obs) || obs.timeline <= ours.timeline) return false;
+  if (isTooLate(obs) || forksBefore(obs, ours)) return true;
+  return (obs.received < ours.received || hasNewerQuorums(ours, obs.registry)) && isManualPromotion(obs);
 }
 
 /** Commits may have been acknowledged, or a master be elected, by a set that `row` knows nothing of. */
@@ -78,14 +98,15 @@ function hasOtherVoters({ voters }: Registry, before: Registry): boolean {
 export function candidateOf(voter: Voter, obs: Observation, registry: Registry): Candidate | null {
   if (objectionTo(voter, obs, registry) !== null) return null;
   const isLastMaster = registry.master === voter.name;
+  const fork = forkOf(obs);
   return {
     name: voter.name,
     seqno: voter.seqno,
-    cutOff: isCutOff(obs, registry),
+    cutOff: fork === null && isCutOff(obs, registry),
     handedOver: isHandedTo(registry, voter.name),
     formerMaster: isLastMaster && obs.registry?.epoch === registry.epoch,
     inSyncSet: registry.syncWished === 0 || registry.syncMembers.includes(voter.name),
-    ...logEndOf(obs),
+    ...(fork ?? logEndOf(obs)),
     priority: priorityOf(registry, voter.name, obs.priority),
   };
 }
@@ -136,7 +157,7 @@ export function isSettled(obs: Observation): boolean {
 /** May `theirs` be compared with a log of which everything is known? Outside one reign what is not replayed may hold a row. */
 export function isComparable(theirs: Observation, ours: Observation): boolean {
   // A registry that cannot be read (a right was lost) tells nothing of what it has.
-  if (theirs.registry === null) return false;
+  if (theirs.registry === null || theirs.diverged === true) return false;
   return isSettled(theirs) || (theirs.readToEnd && isSameReign(logEndOf(theirs), logEndOf(ours)));
 }
 
@@ -155,6 +176,7 @@ export function isRowless(obs: Observation): boolean {
  * section 7).
  */
 export function isOtherHistory(obs: Observation, target: Observation): boolean {
+  if (obs.diverged === true) return true;
   if (obs.timeline > target.timeline || hasOwnWal(obs, target)) return true;
   if (obs.registry === null || target.registry === null) return false;
   const { promotions, promotionId } = target.registry;

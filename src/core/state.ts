@@ -88,6 +88,8 @@ export interface Link {
   /** The run (`startedAt`) of the right server that was seen last; what was told of another one in its place, told again when that changes. */
   recognised: number | null;
   saidForeign: string | null;
+  /** `startedAt` of the master's server when its WAL position was found not to be behind (roles/restored-master.ts). */
+  comparedWithStart: number | null;
   /** Why a connection failed, as last logged. Null after a success. */
   saidFailure: string | null;
   /** Since when that voter answers nothing but "starting up" or "shutting down". */
@@ -183,6 +185,8 @@ export type Role =
       tries: number;
       /** Half rewound or half copied data, as its last start has shown. */
       unfinished?: boolean;
+      /** Its data are to be marked as diverged (Observation.diverged). */
+      readonly diverged?: boolean;
       handover?: HandoverStop;
       /** It was told that the server is left as it is. */
       saidLeft?: boolean;

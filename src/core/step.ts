@@ -28,6 +28,7 @@ import { isPromisedInVain } from './ranking.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
 import { forgetDroppedSchema, forgetIfRemoved, isLeftover, livesAlone } from './roles/removal.js';
+import { fenceIfRestored } from './roles/restored-master.js';
 import { decideStandby, standbyState } from './roles/standby.js';
 import { decideStarting, isRegistered } from './roles/starting.js';
 import type { Arrived, Keeper, Link } from './state.js';
@@ -53,6 +54,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   matchLinks(k, turn);
   forgetIfRemoved(k, turn);
   endPromisedInVain(k, turn);
+  fenceIfRestored(k, turn);
   trackPause(k, turn);
   decideUntilStable(k, turn);
   forgetForced(k);

@@ -152,6 +152,10 @@ export interface Observation {
   readonly names: string;
   /** Set by the worker when the server may only come back as a standby that follows nobody. */
   readonly fenced: boolean;
+  /** Fenced because it was restored from a backup and has written WAL of its own since. Only a fresh copy helps. */
+  readonly diverged?: boolean;
+  /** Of a server that was promoted by hand: where it left the last timeline of its cluster state. */
+  readonly forkedAt?: Lsn | undefined;
   /** When it was started, by its own clock, ms since 1970: each start has its own. */
   readonly startedAt: number;
   /** Age of this server's shared memory (checkpointer start), ms: locks older than that do not exist. */

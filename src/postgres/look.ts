@@ -4,6 +4,7 @@ import type { WitnessKey } from '../core/effects.js';
 import type { Answer } from '../core/events.js';
 import type { Observation } from '../core/types.js';
 import { queryWithDeadline } from './connect.js';
+import { withForkPoint } from './fork-point.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
 import { CommandError, lockTimeout, noRight, type SessionContext } from './session-context.js';
 import { checkPid } from './votes.js';
@@ -97,7 +98,8 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
   if (row === undefined) throw new CommandError('speaks', 'the observation returned no row');
   checkPid(session, row.pid);
   session.isWritable = !row.in_recovery;
-  return withWholeRecords(session, joined(progress, row));
+  const observation = withWholeRecords(session, joined(progress, row));
+  return withForkPoint((sql, values) => session.client.query(sql, values), observation);
 }
 
 /** The same look on a connection that is not kept. Rejects with PostgreSQL's error, or when one of its two statements takes `deadlineMs`. */
@@ -109,7 +111,8 @@ export async function observeBy(
 ): Promise<Observation> {
   const progress = await queryWithDeadline(client, progressSql, [], deadlineMs);
   const { rows } = await queryWithDeadline(client, observeSql(withRegistry), [applicationName], deadlineMs);
-  return joined(progress.rows[0] as Progress, rows[0] as ObservationRow);
+  const observation = joined(progress.rows[0] as Progress, rows[0] as ObservationRow);
+  return withForkPoint((sql, values) => queryWithDeadline(client, sql, values, deadlineMs), observation);
 }
 
 function joined(progress: Progress, row: ObservationRow): Observation {

@@ -94,6 +94,7 @@ select set_config('application_name', $1, false),
   current_setting('primary_conninfo') as primary_conninfo,
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
+  coalesce(current_setting('pg_keeper.diverged', true), '') = 'on' as diverged,
   current_setting('wal_retrieve_retry_interval') = '${shortRetryInterval}' as retry_override,
   (select json_agg(slot_name) from pg_replication_slots where ${usableSlot}) as slots,
   (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint::text as started_at,
@@ -128,6 +129,7 @@ export interface ObservationRow {
   readonly primary_conninfo: string;
   readonly names: string;
   readonly fenced: boolean;
+  readonly diverged: boolean;
   readonly retry_override: boolean;
   readonly slots: readonly string[] | null;
   readonly started_at: string;
@@ -216,6 +218,7 @@ export function observationOf(row: ObservationRow): Observation {
     address: '',
     names: row.names,
     fenced: row.fenced,
+    diverged: row.diverged,
     startedAt: Number(row.started_at),
     birthAgeMs: row.birth_age_ms === null ? 0 : Number(row.birth_age_ms),
     priority: shown?.priority ?? Number(row.priority || 100),

@@ -25,7 +25,7 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
     case 'inspect-server':
       return ports.server.inspect();
     case 'retire-server':
-      return ports.server.retire(effect.names);
+      return ports.server.retire(effect.names, effect.diverged);
     case 'start-server':
       return ports.server.start(effect.as);
     case 'checkpoint-own':

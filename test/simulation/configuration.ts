@@ -11,6 +11,7 @@ export interface Configuration {
   readonly primaryConninfo: string;
   readonly shortRetry: boolean;
   readonly fenced: boolean;
+  readonly diverged?: boolean;
   readonly priority: number;
 }
 

@@ -7,6 +7,7 @@ import { namesOf } from './configuration.js';
 import type { Host } from './host.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
+import { endOfTimeline } from './wal.js';
 
 const lsns = new Map<number, Lsn>();
 
@@ -42,6 +43,13 @@ function tracesOf(server: Server): readonly WorkerTrace[] {
     traces.push({ name: shownAs ?? owner, silentMs, fenced });
   }
   return traces;
+}
+
+/** As the history file has it. */
+function forkPointOf({ branch, end }: Server, registry: Registry | null): Lsn | undefined {
+  const parent = registry?.promotions.at(-1)?.timeline;
+  const position = parent === undefined || parent >= branch.tli ? null : endOfTimeline(branch, end, parent);
+  return position === null ? undefined : toLsn(position);
 }
 
 /** Always the same keys in the same order: the core reads these objects more than anything else. */
@@ -80,6 +88,8 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     address,
     names: namesOf(configuration),
     fenced: configuration.fenced,
+    diverged: configuration.diverged === true,
+    forkedAt: forkPointOf(server, registry),
     startedAt: Math.round(server.postmasterAt),
     birthAgeMs: server.clock.ageMs(server.bornAt),
     priority: configuration.priority,

@@ -7,7 +7,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A5',
     replacements: one(
       'core/election/freeze.js',
-      'const here = new Set([...e.frozen, k.settings.name].filter(counts));',
+      'const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));',
       'const here = heldNames;',
     ),
     play: 'A3 after a power cut',
@@ -271,7 +271,7 @@ export const mutationsOfData: readonly Mutation[] = [
       'else if (false)',
     ),
     nodes: 3,
-    seeds: [36],
+    seeds: [152, 887],
     kinds: ['witness-replaced', 'remove-wal', 'remove-wal', 'restart-server', 'stop-server'],
     operations: ['add-witness'],
     caughtBy: ['L1'],

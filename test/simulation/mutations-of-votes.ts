@@ -74,8 +74,8 @@ export const mutationsOfVotes: readonly Mutation[] = [
     replacements: [
       ...one(
         'core/own-server/own-server.js',
-        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });\n}\n/** The server answers again",
-        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });\n    releaseVotes(k, turn);\n}\n/** The server answers again",
+        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });\n}\n/** The server answers again",
+        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });\n    releaseVotes(k, turn);\n}\n/** The server answers again",
       ),
       ...sightsAlone,
     ],

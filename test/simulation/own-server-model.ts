@@ -50,7 +50,7 @@ export class OwnServerModel implements OwnServer {
     });
   }
 
-  retire(names: string | null): void {
+  retire(names: string | null, diverged = false): void {
     const { server, world, mistakes } = this.#host;
     if (!mistakes.has('signal-last')) server.standbySignal = true;
     this.#later(world.random.tail(30, 300) + server.diesAfterMs, () => {
@@ -61,6 +61,7 @@ export class OwnServerModel implements OwnServer {
       server.crash('ended by its worker');
       this.#later(world.random.tail(5, 100), () => {
         markFenced(server, names);
+        if (diverged) server.alterSystem({ diverged });
         this.#emit({ kind: 'server-retired', ok: true, detail: '' });
       });
     });
@@ -147,7 +148,7 @@ export class OwnServerModel implements OwnServer {
       const usable = () => upstream.writable && !upstream.frozen && this.#reaches(upstream);
       const startAgain = (detail: string) => {
         server.standbySignal = true;
-        server.alterSystem({ primaryConninfo: follow, fenced: false });
+        server.alterSystem({ primaryConninfo: follow, fenced: false, diverged: false });
         if (!this.#startServer()) return fail('the server does not start');
         const wait = (leftMs: number) => {
           if (server.life === 'up') this.#emit({ kind: 'server-rejoined', ok: true, detail });

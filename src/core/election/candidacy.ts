@@ -3,7 +3,7 @@
 import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince, votersOf } from '../links.js';
 import { forbidsPromotion } from '../plan.js';
-import { candidateOf, describeRanking, isSettled, objectionTo, rank } from '../ranking.js';
+import { candidateOf, describeRanking, divergedObjection, isSettled, objectionTo, rank } from '../ranking.js';
 import type { Keeper } from '../state.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../turn.js';
 import { pollDeadlineMs, type Registry } from '../types.js';
@@ -76,10 +76,11 @@ function isAnotherByNow(k: Keeper): boolean {
   return ![...obs.registry.nodes, ...obs.registry.voters].some((known) => isSameVoter(known, voter));
 }
 
-/** True where this server is not the voter that it goes by. Asked again when everything is replayed. */
+/** True where this server is not the voter that it goes by, or has diverged. Asked again when everything is replayed. */
 export function standsAside(k: Keeper, turn: Turn, e: Election): boolean {
-  if (!isAnotherByNow(k)) return false;
-  const why = `another server votes as ${k.settings.name}`;
+  const diverged = ownLink(k).obs?.diverged === true;
+  if (!isAnotherByNow(k) && !diverged) return false;
+  const why = diverged ? `this server ${divergedObjection}` : `another server votes as ${k.settings.name}`;
   if (e.cause === 'claim') failClaim(k, turn, why);
   else {
     note(k, turn, 'election-aborted', { why });

@@ -10,6 +10,7 @@ import { hasOwnWal } from '../own-wal.js';
 import { forbidsPromotion } from '../plan.js';
 import {
   compareWal,
+  forksBefore,
   isComparable,
   isRowless,
   isSettled,
@@ -135,7 +136,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     return name === k.settings.name || (!!theirs && isComparable(theirs, obs));
   };
   const counts = (name: string) => heldNames.has(name) && !strays.includes(name) && isKnown(name);
-  const here = new Set([...e.frozen, k.settings.name].filter(counts));
+  const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));
   const formerHere = formerMasterIsHere(k, e, registry, here);
   if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, obs)) return;
   const verdict = restriction(registry, here, formerHere);
@@ -154,6 +155,17 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   });
   e.judgedBy = registry;
   enterPhase(k, e, firstOfPromotion(k, e));
+}
+
+/**
+ * Nodes that were promoted by hand before the end of this log. They cannot follow this node, and count as if they did:
+ * this log has every commit that they confirmed, and from a later timeline they confirm no more.
+ */
+function forkedOff(k: Keeper, e: Election, ours: Observation): readonly string[] {
+  return [...e.balloted].filter((name) => {
+    const theirs = linkOf(k, name)?.obs;
+    return theirs?.inRecovery === true && forksBefore(theirs, ours);
+  });
 }
 
 /** Somebody was elected since: this election was about another master. */
@@ -192,6 +204,7 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
     const link = linkOf(k, voter.name);
     if (!link?.obs || hidesNewerRow(k, link.obs)) return false;
     if (e.balloted.has(voter.name) && isComparable(link.obs, ours)) return true;
+    if (e.balloted.has(voter.name) && e.lossAccepted && link.obs.diverged === true) return true;
     observe(k, turn, link, 10);
     return false;
   });
@@ -291,7 +304,7 @@ export function nodeAhead(k: Keeper, e: Election): Link | null {
     // A writable server moves on: only what it flushed after the other's answer can be compared.
     if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt) continue;
     if (leadsNowhere(k, link.obs)) continue;
-    if (hasOwnWal(ours, link.obs)) return link;
+    if (hasOwnWal(ours, link.obs) || (forksBefore(ours, link.obs) && !e.lossAccepted)) return link;
     // Who streams from a master of before lets the commits go that wait there.
     if (e.cause === 'failover' && !link.obs.inRecovery && !isRowless(link.obs)) continue;
     const end = logEndOf(link.obs);

@@ -7,7 +7,7 @@ import type { Election } from '../election-state.js';
 import { linkOf, observe, ownLink, seenSince } from '../links.js';
 import type { Lsn } from '../lsn.js';
 import { hasOwnWal } from '../own-wal.js';
-import { isOtherHistory, isSettled } from '../ranking.js';
+import { forksBefore, isOtherHistory, isSettled } from '../ranking.js';
 import type { Keeper, Link } from '../state.js';
 import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
 import { due, note, randomBetween, send, type Turn } from '../turn.js';
@@ -116,6 +116,7 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
   if (seen.some((obs) => obs && isUnfinishedAhead(k, obs))) return false;
   const ours = ownLink(k).obs;
   if (seen.some((obs) => obs && ours && hasOwnWal(ours, obs))) return false;
+  if (!e.lossAccepted && seen.some((obs) => obs && ours && forksBefore(ours, obs))) return false;
   const allStopped = others.every(({ name }) => {
     const obs = linkOf(k, name)?.obs;
     return !obs?.inRecovery || e.sentTo.pointed.has(name) || !mustStopFirst(obs, e.epoch);

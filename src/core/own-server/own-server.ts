@@ -73,9 +73,17 @@ export function enterDown(k: Keeper, turn: Turn, wasMaster: boolean): void {
 }
 
 /** Ends every process of the own server and marks its data directory, then (when asked) starts it as a standby. */
-export function retire(k: Keeper, turn: Turn): void {
-  k.role = { kind: 'down', wasMaster: true, since: k.now, server: 'retiring', retryAt: k.now, tries: 0 };
-  turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });
+export function retire(k: Keeper, turn: Turn, diverged = false): void {
+  k.role = {
+    kind: 'down',
+    wasMaster: true,
+    since: k.now,
+    server: 'retiring',
+    retryAt: k.now,
+    tries: 0,
+    diverged,
+  };
+  turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });
 }
 
 /** The server answers again: whatever it is now, the role begins anew from what it shows. */
@@ -92,7 +100,7 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
   if (role.server === 'retire-again') {
     if (!due(k, turn, role.retryAt)) return;
     role.server = 'retiring';
-    turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });
+    turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged: role.diverged === true });
     return;
   }
   if (link.session === 'open') return back(k, turn, role.wasMaster);
@@ -111,6 +119,8 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
     case 'crashed':
     case 'retired':
       if (whyNotStarted(k) !== null) return leaveAlone(k, turn, role);
+      // The standbys still point at a restored master, and would stream its WAL as soon as it runs.
+      if (role.diverged === true && livingMaster(k) === undefined) return;
       if (due(k, turn, role.retryAt)) {
         // Only another rejoin helps there. Whole data are never replaced because their server does not start: a port in use or a wrong
         // setting keeps the next copy from starting as well.

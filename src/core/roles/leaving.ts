@@ -61,7 +61,7 @@ export function hasLeftSource(k: Keeper, turn: Turn, role: Standby, ours: Observ
   return false;
 }
 
-function hasSource(obs: Observation): boolean {
+export function hasSource(obs: Observation): boolean {
   return !followsNobody(obs) && obs.primaryConninfo.trim() !== '';
 }
 

@@ -27,6 +27,7 @@ import { judgeSuspicion, watchMaster } from '../watch/suspicion.js';
 import { comeBack } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { isVoter } from './membership.js';
+import { avoidRestoredMaster } from './restored-master.js';
 import { isGone } from './starting.js';
 
 const readingLookMs = 500;
@@ -55,6 +56,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     role.blocked = null;
     outdateLoss(k, turn);
     const leftAlone = isInMaintenance(k.registry, k.settings.name);
+    if (!leftAlone && avoidRestoredMaster(k, turn, role, master)) return;
     if (!leftAlone && comeBack(k, turn, role, master, master.obs, obs)) return;
     if (own.vote !== null) releaseVotes(k, turn);
   } else if (followsDeadEnd(k, turn, role, obs)) {

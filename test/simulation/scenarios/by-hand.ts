@@ -1,6 +1,8 @@
 /** `pgkeeper failover --accept-data-loss`: what an operator's word may give up, and what not. */
+
 import { withMaintenance } from '../planned-work-model.js';
 import { mustServe } from './circumstances.js';
+import { forkUnknown } from './manual-promotions.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -164,7 +166,7 @@ export const byHand: readonly Scenario[] = [
     },
     without: {
       rule: 'who follows a promotion without a row is seen on the side of the candidate, too',
-      replacements: one('core/election/freeze.js', '!isKnownToFollow(k, name)', 'false'),
+      replacements: [...one('core/election/freeze.js', '!isKnownToFollow(k, name)', 'false'), ...forkUnknown],
       shows: /S2/,
     },
   },

@@ -207,7 +207,7 @@ export const freeze: readonly Scenario[] = [
       replacements: [
         ...one(
           'core/election/freeze.js',
-          'const here = new Set([...e.frozen, k.settings.name].filter(counts));',
+          'const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));',
           'const here = heldNames;',
         ),
         ...one(

@@ -305,7 +305,7 @@ export const newcomers: readonly Scenario[] = [
     },
     without: {
       rule: 'who was replaced does not stand for election',
-      replacements: one('core/election/candidacy.js', 'if (!isAnotherByNow(k))', 'if (true)'),
+      replacements: one('core/election/candidacy.js', 'if (!isAnotherByNow(k) &&', 'if (true &&'),
       shows: /S1/,
     },
   },

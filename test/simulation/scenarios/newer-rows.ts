@@ -1,5 +1,7 @@
 /** A node has a newer row than the one that a decision goes by, and must not be passed over (I13). */
+
 import { changeNodes, mustServe, promotedHalf, removeNodes, writesOn } from './circumstances.js';
+import { forkUnknown } from './manual-promotions.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -55,7 +57,7 @@ export const newerRows: readonly Scenario[] = [
     },
     without: {
       rule: 'who has a newer row is not of the majority of a candidate without one',
-      replacements: passesNewerRow,
+      replacements: [...passesNewerRow, ...forkUnknown],
       shows: /S2|S3/,
     },
   },
@@ -84,7 +86,7 @@ export const newerRows: readonly Scenario[] = [
     },
     without: {
       rule: 'who has a newer row with other voters is not of the majority of a candidate without one',
-      replacements: one('core/ranking.js', 'hasOtherVoters(registry, row)', 'false'),
+      replacements: [...one('core/ranking.js', 'hasOtherVoters(registry, row)', 'false'), ...forkUnknown],
       shows: /S1|S3/,
     },
   },

@@ -1,4 +1,5 @@
 /** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21 to I23, I29). */
+
 import { withPause } from '../planned-work-model.js';
 import {
   changeNodes,
@@ -8,6 +9,7 @@ import {
   workerStartsServer,
   writesOn,
 } from './circumstances.js';
+import { forkUnknown } from './manual-promotions.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { rivalsByOwnTtl } from './waits.js';
@@ -114,7 +116,10 @@ export const otherRows: readonly Scenario[] = [
     },
     without: {
       rule: 'a pause in the newest row that was seen forbids a promotion, too',
-      replacements: one('core/election/freeze.js', '[registry, k.registry ?? registry]', '[registry]'),
+      replacements: [
+        ...one('core/election/freeze.js', '[registry, k.registry ?? registry]', '[registry]'),
+        ...forkUnknown,
+      ],
       shows: /S1|S3/,
     },
   },

@@ -29,6 +29,7 @@ import { leftSessions } from './left-sessions.js';
 import { liveness } from './liveness.js';
 import { locks } from './locks.js';
 import { longCopies } from './long-copies.js';
+import { manualPromotions } from './manual-promotions.js';
 import { missingWal } from './missing-wal.js';
 import { mistakes } from './mistakes.js';
 import { namesakes } from './namesakes.js';
@@ -57,6 +58,7 @@ import { removedMeanwhile } from './removed-meanwhile.js';
 import { removedUnproven } from './removed-unproven.js';
 import { resignations } from './resignations.js';
 import { restarts } from './restarts.js';
+import { restoredMasters } from './restored-masters.js';
 import { rights } from './rights.js';
 import type { Scenario } from './scenario.js';
 import { secondClaims } from './second-claims.js';
@@ -94,6 +96,8 @@ export const plays: Readonly<Record<string, readonly Scenario[]>> = {
   origins,
   handovers,
   'by-hand': byHand,
+  'manual-promotions': manualPromotions,
+  'restored-masters': restoredMasters,
   'given-up': givenUp,
   'asked-to-promote': askedToPromote,
   outlived: outlivedPromises,

@@ -24,7 +24,7 @@ export const restarts: readonly Scenario[] = [
       farAway(stage, 'n2', 40);
       stage.run(5000);
       restartWorker(stage);
-      writesOn(stage, ['n1'], 600, undefined, 50);
+      writesOn(stage, ['n1'], 200, undefined, 50);
       stage.powerOff('n1');
       mustServe(stage, 90_000);
     },

@@ -2,9 +2,11 @@
  * A standby was asked to promote, and that promotion comes when its time is over, or not at all: what it made must not pass for one that was cut off
  * in the present epoch, and who was started anew since must not be ended for it (I8, I17, I21, I25).
  */
+
 import { withMaintenance } from '../planned-work-model.js';
 import { masterOutlivesRequest, mustServe, waitsToPromote, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
+import { forkUnknown } from './manual-promotions.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 
@@ -75,7 +77,7 @@ export const tooLate: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion that came after the row of a later master does not go first',
-      replacements: one('core/ranking.js', ' && !isTooLate(obs)', ''),
+      replacements: [...one('core/ranking.js', ' && !isTooLate(obs)', ''), ...forkUnknown],
       shows: /the new master has|^L1/,
     },
   },
@@ -93,7 +95,7 @@ export const tooLate: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion that came after the row of a later master leads nowhere, however long its log is',
-      replacements: one('core/ranking.js', 'if (isTooLate(obs))', 'if (false)'),
+      replacements: [...one('core/ranking.js', 'if (isTooLate(obs) ||', 'if (false ||'), ...forkUnknown],
       shows: /^L1: /,
     },
   },

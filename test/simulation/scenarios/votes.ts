@@ -60,8 +60,8 @@ export const votes: readonly Scenario[] = [
       rule: 'votes are given back after the end of the server, not before',
       replacements: one(
         'core/own-server/own-server.js',
-        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });\n}\n/** The server answers again",
-        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k) });\n    releaseVotes(k, turn);\n}\n/** The server answers again",
+        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });\n}\n/** The server answers again",
+        "turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });\n    releaseVotes(k, turn);\n}\n/** The server answers again",
       ),
       shows: /n1 is dead/,
     },

@@ -1,0 +1,95 @@
+/**
+ * A master whose data directory was restored from a backup keeps its timeline, and writes new WAL at positions that
+ * its standbys have filled already. It lacks acknowledged commits, and a standby that streams from it is corrupted.
+ * Both sides compare WAL positions once for each start of the master's server.
+ */
+import { linkOf, observe, ownLink, votersOf } from '../links.js';
+import { formatLsn } from '../lsn.js';
+import { retire } from '../own-server/own-server.js';
+import { hasOwnWal } from '../own-wal.js';
+import { isRowless } from '../ranking.js';
+import type { Keeper, Link, Standby } from '../state.js';
+import { note, type Turn } from '../turn.js';
+import type { Observation } from '../types.js';
+import { hasSource, leaveDeadEnd } from './leaving.js';
+
+/** The master's side: fences the local server if a standby has WAL of this master that the server lacks. */
+export function fenceIfRestored(k: Keeper, turn: Turn): void {
+  const { role } = k;
+  const own = ownLink(k);
+  const ours = own.obs;
+  if (role.kind !== 'master' && !(role.kind === 'electing' && role.cause === 'claim')) return;
+  if (ours === null || ours.inRecovery || !isCurrent(own)) return;
+  for (const { kind, name } of votersOf(k)) {
+    const link = linkOf(k, name);
+    if (kind !== 'node' || link === undefined || link === own || link.comparedWithStart === ours.startedAt)
+      continue;
+    if (link.obs === null || !isCurrent(link)) continue;
+    if (
+      !knowsLaterPromotion(link.obs, ours, k.settings.name) &&
+      compare(k, turn, own, link, link) !== 'behind'
+    )
+      continue;
+    note(k, turn, 'master-behind', { peer: name, theirs: positionOf(link.obs), ours: positionOf(ours) });
+    return retire(k, turn, true);
+  }
+}
+
+/**
+ * The standby's side: stops streaming from such a master, whose worker may not run yet. That keeps the standby's WAL
+ * intact, and synchronous commits wait. True while nothing else is to be decided.
+ */
+export function avoidRestoredMaster(k: Keeper, turn: Turn, role: Standby, master: Link): boolean {
+  const own = ownLink(k);
+  if (own.obs === null || master.obs === null || master.comparedWithStart === master.obs.startedAt)
+    return false;
+  if (!isCurrent(master) || !hasSource(own.obs)) return false;
+  const verdict = compare(k, turn, master, own, master);
+  if (verdict !== 'behind') return verdict === 'asking';
+  const leftAt = role.leftAt;
+  const details = { master: master.voter, theirs: positionOf(master.obs), ours: positionOf(own.obs) };
+  leaveDeadEnd(k, turn, role, own.obs);
+  if (role.leftAt !== leftAt) note(k, turn, 'master-behind-seen', details);
+  return true;
+}
+
+/** A healthy master moves on, so it is behind only by a poll that began after the standby's. `peer` records a good result. */
+function compare(
+  k: Keeper,
+  turn: Turn,
+  master: Link,
+  standby: Link,
+  peer: Link,
+): 'fine' | 'asking' | 'behind' {
+  if (master.obs === null || standby.obs === null) return 'fine';
+  if (!isAheadOnSameTimeline(standby.obs, master.obs)) {
+    // A standby that is still reading its WAL after a start may turn out to have more.
+    if (standby.obs.readToEnd) peer.comparedWithStart = master.obs.startedAt;
+    return 'fine';
+  }
+  if (master.obsAt >= standby.obsDoneAt) return 'behind';
+  observe(k, turn, master, 0);
+  return 'asking';
+}
+
+function isAheadOnSameTimeline(standby: Observation, master: Observation): boolean {
+  if (!standby.inRecovery || standby.received <= master.received || standby.timeline !== master.timeline)
+    return false;
+  if (standby.registry === null || standby.registry.promotionId !== master.registry?.promotionId)
+    return false;
+  return !isRowless(master) && standby.diverged !== true && !hasOwnWal(standby, master);
+}
+
+/** The backup is older than this node's last promotion. */
+function knowsLaterPromotion({ registry }: Observation, ours: Observation, name: string): boolean {
+  return registry?.master === name && (registry.promotions.at(-1)?.timeline ?? 0) > ours.timeline;
+}
+
+/** The last observation was made in the present session, so it is of the server that runs now. */
+function isCurrent(link: Link): boolean {
+  return link.session === 'open' && link.obsAt >= link.openedAt;
+}
+
+function positionOf({ timeline, received }: Observation): string {
+  return `${timeline}:${formatLsn(received)}`;
+}

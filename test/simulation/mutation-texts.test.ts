@@ -1,0 +1,17 @@
+/** Mutations match the compiled core by text. This finds at once the ones that an edit of the core has left behind. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { mutations, replacementsOf } from './mutations.js';
+import { plays } from './scenarios/plays.js';
+
+test('the text of every mutation stands exactly once in its file', () => {
+  const ofScenarios = Object.values(plays).flatMap((group) =>
+    group.flatMap(({ without }) => without?.replacements ?? []),
+  );
+  const stale = [...mutations.flatMap(replacementsOf), ...ofScenarios].filter(({ file, find }) => {
+    const compiled = readFileSync(new URL(`../../src/${file}`, import.meta.url), 'utf8');
+    return compiled.split(find).length !== 2;
+  });
+  assert.deepEqual([...new Set(stale.map(({ file, find }) => `${file}: ${find}`))], []);
+});
