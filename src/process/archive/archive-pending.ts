@@ -61,8 +61,9 @@ export async function archivePending(request: ArchiveRequest): Promise<number> {
   }
   const left = files.filter(({ name }) => !archived.includes(name));
   if (left.length === 0 || request.signal?.aborted === true) return left.length;
-  await holdPendingFiles(dataDirectory, request.limitBytes).catch(() => undefined);
-  const now = (await pendingFiles(dataDirectory)).filter(({ name }) => left.some((one) => one.name === name));
+  const names = new Set(left.map(({ name }) => name));
+  await holdPendingFiles(dataDirectory, request.limitBytes, (name) => names.has(name)).catch(() => undefined);
+  const now = (await pendingFiles(dataDirectory)).filter(({ name }) => names.has(name));
   await reportGap(request, now, failure);
   let retriable = 0;
   for (const file of now) {

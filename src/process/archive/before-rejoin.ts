@@ -1,11 +1,12 @@
 /** What is done for the WAL archive before a former master starts as a standby, and before it is rewound. */
 import type { Note } from '../../core/reasons.js';
 import { readControlFile } from '../control-file.js';
-import { ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
+import { hex8, ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
 import { writtenSegments } from '../copy/wal-files.js';
+import { configuredSettings } from '../start-configuration.js';
 import { configuredArchive } from './archive-command.js';
 import { archivePending } from './archive-pending.js';
-import { holdPendingFiles, pendingFiles, restoreReadyFiles } from './pending-wal.js';
+import { forgetPending, holdPendingFiles, pendingFiles, restoreReadyFiles } from './pending-wal.js';
 
 /** The node is out of the cluster meanwhile. Its worker tries again later, with more patience. */
 const commandBoundMs = 20_000;
@@ -15,6 +16,8 @@ export async function protectPendingWal(dataDirectory: string, limitBytes: numbe
   try {
     // With archive_mode = always a standby recycles nothing before it has archived it.
     if (configuredArchive(dataDirectory).mode !== 'on') return;
+    // Its segments have the names of the cluster's, and other contents.
+    if (configuredSettings(dataDirectory)('pg_keeper.diverged') === 'on') return;
     await restoreReadyFiles(dataDirectory);
     await holdPendingFiles(dataDirectory, limitBytes);
   } catch {
@@ -38,8 +41,12 @@ export async function archiveUpToFork(request: BeforeRejoin): Promise<void> {
   const settings = configuredArchive(dataDirectory);
   if (settings.mode === 'off' || (await pendingFiles(dataDirectory)).length === 0) return;
   const { systemIdentifier, timeline, minRecovery } = readControlFile(dataDirectory);
-  const source = await sourceHistory(request.source);
   const own = ownHistory(dataDirectory, Math.max(timeline, minRecovery?.timeline ?? 0));
+  // First of all: after the copy nothing would tell these files from those of the master's history.
+  if (request.sameNumberTwice)
+    for (const { name } of await pendingFiles(dataDirectory))
+      if (name.startsWith(hex8(own.timeline))) await forgetPending(dataDirectory, name);
+  const source = await sourceHistory(request.source);
   const parting = partingOf(own, source);
   const segmentBytes = writtenSegments(dataDirectory)[0]?.bytes;
   if (source.systemIdentifier !== systemIdentifier || parting === null || segmentBytes === undefined) return;

@@ -73,10 +73,16 @@ async function touch(dataDirectory: string, path: string): Promise<void> {
   await giveToOwner(dataDirectory, path);
 }
 
-/** Lists all files that are .ready, and copies the oldest ones until the folder holds `limitBytes`. */
-export async function holdPendingFiles(dataDirectory: string, limitBytes: number): Promise<void> {
+/** Lists the wanted files that are .ready, and copies the oldest ones until the folder holds `limitBytes`. */
+export async function holdPendingFiles(
+  dataDirectory: string,
+  limitBytes: number,
+  isWanted: (name: string) => boolean = () => true,
+): Promise<void> {
   const pending = await pendingFiles(dataDirectory);
-  const ready = pending.filter(({ status, hasCopy }) => status === 'ready' && !hasCopy);
+  const ready = pending.filter(
+    ({ name, status, hasCopy }) => status === 'ready' && !hasCopy && isWanted(name),
+  );
   if (ready.length === 0) return;
   const folder = await makeSideFolder(dataDirectory, 'pending-wal');
   for (const { name, wasReported } of ready)
