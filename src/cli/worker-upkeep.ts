@@ -164,7 +164,11 @@ export class WorkerUpkeep {
   }
 
   async #tendArchive(client: pg.Client): Promise<void> {
-    await this.#archive.tend(client);
+    await this.#archive
+      .tend(client)
+      .catch((error: unknown) =>
+        this.#options.logger.debug(`could not examine the WAL archiving: ${messageOf(error)}`),
+      );
     if (this.#timer === null) return;
     if (this.#archive.isWaiting()) this.soon();
     if (this.#archive.isWatching())
