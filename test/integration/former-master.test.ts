@@ -226,7 +226,7 @@ describe('the files of a former master', { concurrency: false }, () => {
   });
 });
 
-describe('a former master whose archive stays out of order', { concurrency: false }, () => {
+describe('a former master whose archive is out of order', { concurrency: false }, () => {
   const pair = new ServerPair();
   const archive = freshFolder(pair.folder, 'archive');
   const down = join(pair.folder, 'down');
@@ -234,6 +234,29 @@ describe('a former master whose archive stays out of order', { concurrency: fals
   const keptBy = (server: TestServer) => `${server.dataDirectory}.pgkeeper-pending-wal`;
   before(() => pair.create({ archive_mode: 'on', archive_command: command }));
   after(() => pair.remove());
+
+  test('segments that its restartpoints have recycled are archived all the same', async () => {
+    const done = await switchWal(pair.master);
+    await until('the archive works', () => existsSync(join(archive, done)));
+    writeFileSync(down, '');
+    const name = await switchWal(pair.master);
+    const content = readFileSync(join(pair.master.dataDirectory, 'pg_wal', name));
+    const old = await pair.failOver();
+    await old.changeSettings({ wal_keep_size: '0' });
+    await old.becomeStandbyOf(pair.master, 'postgres');
+    await bareControl(() => old.dataDirectory).start(60_000);
+    await until('a restartpoint has recycled the segment', async () => {
+      await switchWal(pair.master);
+      await pair.master.query('checkpoint');
+      await pair.untilReplayed();
+      await old.query('checkpoint');
+      return !existsSync(join(old.dataDirectory, 'pg_wal', name));
+    });
+    await old.stop();
+    rmSync(down);
+    await pair.rejoin();
+    assert.ok(readFileSync(join(archive, name)).equals(content));
+  });
 
   test('it rejoins, keeps the segments before the fork, and names them', async () => {
     const done = await switchWal(pair.master);
