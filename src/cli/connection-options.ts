@@ -4,6 +4,7 @@
  */
 import type { Command } from 'commander';
 import { conninfoProblem, isUri, keywordOf, parseConninfo, withKeywords } from '../core/conninfo.js';
+import { typedConninfo, withoutService } from '../postgres/connection-parameters.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 
 export { conninfoProblem };
@@ -20,11 +21,23 @@ export function addConnectionOptions(command: Command): Command {
     .option('-h, --host <host>', 'server host or socket directory (PGHOST)')
     .option('-p, --port <port>', 'server port (PGPORT)')
     .option('-U, --username <user>', 'role to connect as (PGUSER)')
-    .option('-d, --dbname <database>', 'database name, or a conninfo string or URI (PGDATABASE)');
+    .option('-d, --dbname <database>', 'database name, or a conninfo string or URI (PGDATABASE)')
+    .option('-W, --password', 'prompt for the password (PGPASSWORD)')
+    .option('-w, --no-password', 'never prompt for a password; the default')
+    .hook('preAction', async (self) => {
+      if (self.opts()['password'] !== true) return;
+      const { promptForPassword } = await import('./password-prompt.js');
+      // As a variable it also serves the sessions to the other nodes, and a password in -d still wins.
+      process.env['PGPASSWORD'] = await promptForPassword();
+    });
 }
 
 /** '' = nothing given: libpq's defaults. */
 export function conninfoOf(options: ConnectionOptions): string {
+  return typedConninfo(joined(options));
+}
+
+function joined(options: ConnectionOptions): string {
   const { host, port, username, dbname } = options;
   const flags = Object.entries({ host, port, user: username }).filter(([, value]) => value !== undefined);
   const isString = dbname !== undefined && (isUri(dbname) || dbname.includes('='));
@@ -41,10 +54,12 @@ export function conninfoOf(options: ConnectionOptions): string {
   );
 }
 
-/** With the password of this command's environment where it has none: for servers and workers, which do not see that. */
+/**
+ * For a server or worker, which sees neither this command's environment nor its service file: with the
+ * keywords of the service, and with PGPASSWORD where there is no other password.
+ */
 export function withOwnPassword(conninfo: string): string {
   const { PGPASSWORD: password } = process.env;
-  return !password || keywordOf(conninfo, 'password') !== undefined
-    ? conninfo
-    : withKeywords(conninfo, { password });
+  const whole = withoutService(conninfo);
+  return !password || keywordOf(whole, 'password') !== undefined ? whole : withKeywords(whole, { password });
 }

@@ -83,8 +83,10 @@ function jsonOf(row: EventRow): object {
   return { ...row, id: Number(row.id), epoch: Number(row.epoch), at: row.at.toISOString() };
 }
 
+/** One line for each event, also when a hook's output in it has several. */
 function lineOf(row: EventRow): string {
-  return `${row.at.toISOString()}  epoch ${row.epoch}  ${row.node}  ${row.code}: ${row.sentence}`;
+  const sentence = row.sentence.replaceAll('\n', '\\n');
+  return `${row.at.toISOString()}  epoch ${row.epoch}  ${row.node}  ${row.code}: ${sentence}`;
 }
 
 /** Numbers are given when a row is written, not when it is committed: rows may appear a little behind the last one. */

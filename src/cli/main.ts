@@ -1,6 +1,7 @@
 /** Reads the command line, runs one command, turns every ending into an exit code. Loaded by pgkeeper.ts. */
 import { Command, CommanderError } from 'commander';
 import { maskConninfo } from '../core/conninfo.js';
+import { ConninfoError } from '../postgres/failure.js';
 import { addCommands } from './commands.js';
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 import { say, untilRead } from './output.js';
@@ -48,7 +49,7 @@ function report(error: unknown): ExitCode {
   const { PGKEEPER_DEBUG: debug } = process.env;
   const text = error instanceof Error ? ((debug ? error.stack : undefined) ?? error.message) : String(error);
   say(`pgkeeper: ${maskConninfo(text)}`);
-  return exitCodes.failed;
+  return error instanceof ConninfoError ? exitCodes.usage : exitCodes.failed;
 }
 
 /** Output into a pipe whose reader has gone is no failure. */

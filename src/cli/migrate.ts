@@ -5,7 +5,7 @@ import { confirm } from './confirmation.js';
 import { type ConnectionOptions, conninfoOf } from './connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 import { printJson, say } from './output.js';
-import { connectionFailure, connectTimeoutMs, hostsOf } from './session.js';
+import { connectionFailure, connectTimeoutMs, withSession } from './session.js';
 import { sqlFailure } from './sql-failure.js';
 
 export interface MigrateOptions extends ConnectionOptions {
@@ -15,7 +15,8 @@ export interface MigrateOptions extends ConnectionOptions {
 }
 
 export async function runMigrate(options: MigrateOptions): Promise<ExitCode> {
-  const [conninfo = ''] = hostsOf(conninfoOf(options));
+  // Of several hosts, the one that libpq would choose.
+  const conninfo = await withSession(conninfoOf(options), async (session) => session.conninfo);
   const connection = await clientConfigOf(conninfo, {
     applicationName: 'pgkeeper migrate',
     connectTimeoutMs: connectTimeoutMs(conninfo),

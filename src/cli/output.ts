@@ -2,8 +2,19 @@
 
 export { formatBytes } from '../core/bytes.js';
 
+/**
+ * Shows control characters as text, except line breaks and tabs. Servers and hooks supply much of the output,
+ * and a terminal would obey their escape sequences. The notation is JSON's, so JSON stays valid.
+ */
+function printable(text: string): string {
+  return text.replace(
+    /(?![\n\t])\p{Cc}/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
 export function print(line = ''): void {
-  process.stdout.write(`${line}\n`);
+  process.stdout.write(`${printable(line)}\n`);
 }
 
 export function printJson(value: unknown): void {
@@ -11,7 +22,7 @@ export function printJson(value: unknown): void {
 }
 
 export function say(line: string): void {
-  process.stderr.write(`${line}\n`);
+  process.stderr.write(`${printable(line)}\n`);
 }
 
 /** Into a pipe is written as fast as its reader takes it: what is left when the process exits is lost. A reader that has gone is no wait. */

@@ -1,38 +1,49 @@
 /** conninfo -> a session for one command, with libpq's rules for several hosts; failures in words with advice. */
 import type pg from 'pg';
-import { keywordOf, maskConninfo, parseConninfo, withKeywords } from '../core/conninfo.js';
-import { ConninfoError, openClient, targetOf } from '../postgres/connect.js';
-import { classifyFailure, type Failure, type FailureKind } from '../postgres/failure.js';
-import { conninfoProblem } from './connection-options.js';
+import { withKeywords } from '../core/conninfo.js';
+import { isSocketHost, listOf, replicationProblem } from '../core/conninfo-rules.js';
+import { discardClient, openClient, queryWithDeadline, targetOf } from '../postgres/connect.js';
+import { type Keywords, resolveKeywords } from '../postgres/connection-parameters.js';
+import { ConninfoError, classifyFailure, type Failure, type FailureKind } from '../postgres/failure.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 import { failureText } from './failure-text.js';
 import { ownCall, ownerHint } from './server-owner.js';
 
+/** None for a conninfo that cannot be used: the attempt to connect says why. */
+function keywordsOf(conninfo: string): Keywords {
+  try {
+    return resolveKeywords(conninfo);
+  } catch {
+    return new Map();
+  }
+}
+
 /** One conninfo per host of a multi-host string, in its order. */
 export function hostsOf(conninfo: string): readonly string[] {
-  const parsed = parseConninfo(conninfo);
-  if (parsed.kind === 'problem') return [conninfo];
-  const { keywords } = parsed;
-  const hosts = (keywords.get('host') ?? process.env['PGHOST'] ?? '').split(',');
-  const addresses = (keywords.get('hostaddr') ?? '').split(',');
-  const ports = (keywords.get('port') ?? process.env['PGPORT'] ?? '').split(',');
+  const keywords = keywordsOf(conninfo);
+  const [hosts = [], addresses = [], ports = []] = ['host', 'hostaddr', 'port'].map((keyword) =>
+    listOf(keywords, keyword),
+  );
   const places = addresses.length > 1 ? addresses : hosts;
   if (places.length < 2) return [conninfo];
+  // An empty item stays as an empty value, or the whole list would be taken again from its variable.
   return places.map((_, i) =>
     withKeywords(conninfo, {
-      host: hosts[i] || null,
-      hostaddr: addresses[i] || null,
-      port: (ports.length > 1 ? ports[i] : ports[0]) || null,
+      host: hosts[i] ?? null,
+      hostaddr: addresses[i] ?? null,
+      port: ports[i] ?? ports[0] ?? null,
     }),
   );
 }
 
 /** How long an operator's command waits for a server that says nothing, unless connect_timeout is given. */
 const defaultConnectMs = 10_000;
+/** A longer timer would fire at once. */
+const mostTimerMs = 2 ** 31 - 1;
 
 export function connectTimeoutMs(conninfo: string): number {
-  const seconds = Number(keywordOf(conninfo, 'connect_timeout') ?? process.env['PGCONNECT_TIMEOUT'] ?? '');
-  return Number.isFinite(seconds) && seconds > 0 ? seconds * 1000 : defaultConnectMs;
+  const seconds = Number(keywordsOf(conninfo).get('connect_timeout') ?? '');
+  return Number.isFinite(seconds) && seconds > 0 ? Math.min(seconds * 1000, mostTimerMs) : defaultConnectMs;
 }
 
 /** Any living server answers a small question by then. */
@@ -49,20 +60,20 @@ const advice: Partial<Record<FailureKind, string>> = {
   unreachable: 'Is the host name right, and is there a way to it?',
   auth: 'Check the user, pg_hba.conf and the password, which is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600).',
   'missing-database': 'Give the database the registry lives in with -d.',
-  'starting-up': 'The server is starting up; try again in a moment.',
+  'starting-up': 'The server is starting up or shutting down; try again in a moment.',
+  protocol: 'Is that the port of a PostgreSQL server?',
   'too-many-connections': 'Every connection slot is taken; raise max_connections or use a superuser.',
 };
 
 /** Where a conninfo leads, without secrets: for messages. */
 export function describeTarget(conninfo: string): string {
   const { host, port, user, database } = targetOf(conninfo);
-  const place = host.startsWith('/') ? `socket ${host}/.s.PGSQL.${port}` : `${host}:${port}`;
+  const place = isSocketHost(host) ? `socket ${host}/.s.PGSQL.${port}` : `${host}:${port}`;
   return `${place} as user "${user}", database "${database}"`;
 }
 
 export function connectionFailure(conninfo: string, error: unknown): CommandFailure {
-  if (error instanceof ConninfoError)
-    return new CommandFailure(exitCodes.usage, conninfoProblem(conninfo, maskConninfo(error.message)));
+  if (error instanceof ConninfoError) return new CommandFailure(exitCodes.usage, error.message);
   return unreachable(conninfo, classifyFailure(error));
 }
 
@@ -100,25 +111,43 @@ export interface Session {
   readonly conninfo: string;
 }
 
+type Attempt = readonly [conninfo: string, targetSessionAttrs: string];
+
+/** In libpq's order: prefer-standby goes through all hosts for a standby, and then again for any server. */
+function attemptsOf(conninfo: string): readonly Attempt[] {
+  const keywords = keywordsOf(conninfo);
+  const problem = replicationProblem(keywords);
+  if (problem !== null) throw new CommandFailure(exitCodes.usage, problem);
+  const isRandom = keywords.get('load_balance_hosts') === 'random';
+  const hosts = hostsOf(conninfo)
+    .map((one) => ({ one, rank: isRandom ? Math.random() : 0 }))
+    .toSorted((a, b) => a.rank - b.rank);
+  const wish = keywords.get('target_session_attrs') ?? 'any';
+  const passes = wish === 'prefer-standby' ? ['standby', 'any'] : [wish];
+  return passes.flatMap((attrs) => hosts.map(({ one }): Attempt => [one, attrs]));
+}
+
 /** A session on the first host that answers and has the wished role; CommandFailure if there is none. */
 export async function connect(conninfo: string): Promise<Session> {
-  const failures: CommandFailure[] = [];
-  for (const one of hostsOf(conninfo)) {
+  const byHost = new Map<string, CommandFailure>();
+  for (const [one, attrs] of attemptsOf(conninfo)) {
     try {
       const client = await openClient(one, {
         applicationName: 'pgkeeper',
         connectTimeoutMs: connectTimeoutMs(one),
       });
-      const unfit = await unfitness(client, one);
+      const unfit = await unfitness(client, attrs, connectTimeoutMs(one));
       if (unfit === null) return { client, conninfo: one };
-      await client.end().catch(() => undefined);
-      failures.push(
+      client.end().catch(() => discardClient(client));
+      byHost.set(
+        one,
         new CommandFailure(exitCodes.cannotConnect, `${describeTarget(one)}: the server is ${unfit}`),
       );
     } catch (error) {
-      failures.push(connectionFailure(one, error));
+      byHost.set(one, connectionFailure(one, error));
     }
   }
+  const failures = [...byHost.values()];
   const [first, ...others] = failures;
   if (first !== undefined && others.length === 0) throw first;
   throw new CommandFailure(
@@ -128,14 +157,18 @@ export async function connect(conninfo: string): Promise<Session> {
   );
 }
 
-/** Against target_session_attrs, as far as recovery decides it. Null = fits. */
-async function unfitness(client: pg.Client, conninfo: string): Promise<string | null> {
-  const wish = keywordOf(conninfo, 'target_session_attrs') ?? process.env['PGTARGETSESSIONATTRS'] ?? 'any';
-  if (wish === 'any' || wish === 'prefer-standby') return null;
-  const { rows } = await client.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
-  const standby = rows[0]?.standby === true;
-  const wantsStandby = wish === 'standby' || wish === 'read-only';
-  return standby === wantsStandby ? null : standby ? 'a standby' : 'not a standby';
+/** The session has overruled default_transaction_read_only; reset_val is what libpq would have seen. */
+const roleSql = `select pg_is_in_recovery() as standby, reset_val = 'on' as read_only
+  from pg_settings where name = 'default_transaction_read_only'`;
+
+/** Why the server does not meet target_session_attrs, or null. */
+async function unfitness(client: pg.Client, attrs: string, deadlineMs: number): Promise<string | null> {
+  if (attrs === 'any') return null;
+  const [row] = (await queryWithDeadline(client, roleSql, [], deadlineMs)).rows;
+  if (row?.standby === true) return attrs === 'standby' || attrs === 'read-only' ? null : 'a standby';
+  if (row?.read_only === true && attrs.startsWith('read-'))
+    return attrs === 'read-only' ? null : 'read-only by default_transaction_read_only';
+  return attrs === 'primary' || attrs === 'read-write' ? null : 'not a standby';
 }
 
 /** Runs with a session and always hangs up. */

@@ -1,8 +1,8 @@
 /** `pgkeeper uri`: one connection URI with every node in it, which finds the master wherever it is. */
 import { parseConninfo } from '../core/conninfo.js';
 import { targetOf } from '../postgres/connect.js';
+import { passwordIn, resolveKeywords, withoutService } from '../postgres/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../postgres/node-address.js';
-import { passwordFromFile } from '../postgres/passfile.js';
 import { type ConnectionOptions, conninfoOf } from './connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 import { print, printJson } from './output.js';
@@ -26,12 +26,24 @@ interface Place {
   readonly port: string;
 }
 
+const securityKeywords = [
+  'sslmode',
+  'sslrootcert',
+  'sslcert',
+  'sslkey',
+  'sslcrl',
+  'sslcrldir',
+  'ssl_min_protocol_version',
+  'channel_binding',
+  'require_auth',
+] as const;
+
 /** User, database and TLS options are those this command itself connected with; addresses are the registry's. */
 async function uriFor(session: Session, options: UriOptions): Promise<string> {
   const places = await placesOf(session);
   const target = targetOf(session.conninfo);
-  const keywords = keywordsOf(session.conninfo);
-  const kept = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'].flatMap((name) => {
+  const keywords = keywordsOf(withoutService(session.conninfo));
+  const kept = securityKeywords.flatMap((name) => {
     const value = keywords.get(name);
     return value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`];
   });
@@ -42,11 +54,7 @@ async function uriFor(session: Session, options: UriOptions): Promise<string> {
 }
 
 function passwordOf({ conninfo }: Session): string {
-  const keywords = keywordsOf(conninfo);
-  const password =
-    keywords.get('password') ??
-    process.env['PGPASSWORD'] ??
-    passwordFromFile(keywords.get('passfile') ?? process.env['PGPASSFILE'], targetOf(conninfo));
+  const password = passwordIn(resolveKeywords(conninfo));
   if (password === undefined)
     throw new CommandFailure(exitCodes.failed, '--with-password: no password was given or found', [
       'Give it in -d, in PGPASSWORD or in ~/.pgpass.',

@@ -18,11 +18,41 @@ export type FailureKind =
   | 'lock-timeout'
   | 'statement-timeout'
   | 'privilege'
+  /** The server answered, but TLS could not be agreed or its certificate was not accepted. */
+  | 'tls'
+  /** Something answered that does not speak PostgreSQL's protocol. */
+  | 'protocol'
+  /** Raised on this side. It says nothing about the server. */
+  | 'local'
+  /** Any other error that a server reported. */
   | 'other';
 
 export interface Failure {
   readonly kind: FailureKind;
   readonly message: string;
+}
+
+/** A failure whose kind is known where it is raised. */
+export class ConnectionError extends Error {
+  override readonly name = 'ConnectionError';
+  readonly kind: FailureKind;
+
+  constructor(kind: FailureKind, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+export function protocolError(what: string): ConnectionError {
+  return new ConnectionError(
+    'protocol',
+    `the other side does not speak PostgreSQL's protocol: it sent ${what}`,
+  );
+}
+
+/** A conninfo, service or PG* variable that is invalid, or asks for something that pgkeeper cannot do. */
+export class ConninfoError extends Error {
+  override readonly name = 'ConninfoError';
 }
 
 const bySqlState: Readonly<Record<string, FailureKind>> = {
@@ -49,7 +79,10 @@ const bySocketCode: Readonly<Record<string, FailureKind>> = {
   EPIPE: 'cut',
 };
 
-/** 57P03 has several messages: a server on its way up is alive, one on its way down is a planned stop. */
+/**
+ * Only the text of 57P03 tells a shutdown from a startup, so in other languages both are `starting-up`. Both
+ * are signs of life, and the core also knows a shutdown by the 57P01 that ended its session.
+ */
 function cannotConnectNow(message: string): FailureKind {
   return /shutting down/.test(message) ? 'shutting-down' : 'starting-up';
 }
@@ -62,28 +95,47 @@ function adminShutdown(routine: string): FailureKind {
   return routine === '' || routine === 'ProcessInterrupts' ? 'admin-shutdown' : 'cut';
 }
 
-function kindOf(code: string, message: string, routine: string, isSystemError: boolean): FailureKind {
-  if (code === '57P03') return cannotConnectNow(message);
-  if (code === '57P01') return adminShutdown(routine);
-  if (code.startsWith('28')) return 'auth';
-  const known = bySqlState[code] ?? bySocketCode[code];
+function fieldOf(error: unknown, name: string): string {
+  const value: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, name) : undefined;
+  return typeof value === 'string' ? value : '';
+}
+
+/** '' unless a server reported the error. No class of SQLSTATEs begins with E, as EPIPE does. */
+export function sqlStateOf(error: unknown): string {
+  const code = fieldOf(error, 'code');
+  return /^(?!E)[0-9A-Z]{5}$/.test(code) ? code : '';
+}
+
+function kindOfServerError(sqlState: string, message: string, routine: string): FailureKind {
+  if (sqlState === '57P03') return cannotConnectNow(message);
+  if (sqlState === '57P01') return adminShutdown(routine);
+  return sqlState.startsWith('28') ? 'auth' : (bySqlState[sqlState] ?? 'other');
+}
+
+/** The texts that are matched here are those of `pg` and pgkeeper, which are never translated. */
+function kindOfClientError(error: unknown, message: string): FailureKind {
+  if (error instanceof ConnectionError) return error.kind;
+  // An error about a file has a path: its ENOENT is not that of a server's socket.
+  if (error instanceof ConninfoError || fieldOf(error, 'path') !== '') return 'local';
+  const known = bySocketCode[fieldOf(error, 'code')];
   if (known !== undefined) return known;
-  if (isSystemError) return 'unreachable';
+  // The own kernel reports a prohibited route, a filter or an interface that is down.
+  if (fieldOf(error, 'syscall') !== '') return 'unreachable';
   if (/timeout|timed out/i.test(message)) return 'timeout';
   if (/terminated|ended|closed|not queryable/i.test(message)) return 'cut';
-  if (/password must be a string|SASL|no password|authentication/i.test(message)) return 'auth';
-  return 'other';
+  return /^SASL/.test(message) ? 'auth' : 'local';
 }
 
 export function classifyFailure(error: unknown): Failure {
   if (error instanceof AggregateError && error.errors.length > 0) return classifyFailure(error.errors[0]);
-  const message = maskedMessageOf(error);
-  const code = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : '';
-  const routine =
-    typeof error === 'object' && error !== null && 'routine' in error ? String(error.routine) : '';
-  // What the own kernel says (a route that prohibits, a filter that drops, an interface that is down) no server has said.
-  const isSystemError = typeof error === 'object' && error !== null && 'syscall' in error;
-  return { kind: kindOf(code, message, routine, isSystemError), message: message === '' ? code : message };
+  const message = maskedMessageOf(error) || fieldOf(error, 'code');
+  const sqlState = sqlStateOf(error);
+  if (sqlState === '') return { kind: kindOfClientError(error, message), message };
+  const routine = fieldOf(error, 'routine');
+  const kind = kindOfServerError(sqlState, message, routine);
+  if (sqlState !== '53200' || !routine.includes('Lock')) return { kind, message };
+  const advice = 'find the session that holds the locks in pg_locks, or raise max_locks_per_transaction';
+  return { kind, message: `the server's lock table is full; ${advice} (${message})` };
 }
 
 const silent: ReadonlySet<FailureKind> = new Set<FailureKind>(['refused', 'timeout', 'unreachable', 'cut']);
@@ -95,5 +147,5 @@ export function isSilence(kind: FailureKind): boolean {
 
 /** Did a living PostgreSQL say this? */
 export function speaksProtocol(kind: FailureKind): boolean {
-  return !silent.has(kind);
+  return !silent.has(kind) && kind !== 'local' && kind !== 'protocol';
 }

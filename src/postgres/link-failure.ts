@@ -8,6 +8,9 @@ export function linkFailureOf(kind: FailureKind): LinkFailure {
       return 'refused';
     case 'timeout':
       return 'timeout';
+    // A local error or a foreign answer is neither a sign of life nor, as `refused` is, evidence of a crash.
+    case 'local':
+    case 'protocol':
     case 'unreachable':
       return 'unreachable';
     case 'cut':

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import pg from 'pg';
 import { type InstalledSchema, installedSchema } from './schema-version.js';
+import { sessionSettingsSql, watchVersion } from './session-settings.js';
 
 export type MigrationOutcome =
   | { readonly kind: 'done'; readonly migrations: readonly string[] }
@@ -103,10 +104,12 @@ async function onMaster(
   const client = new pg.Client({ application_name: 'pgkeeper migrate', ...options.connection });
   // A connection that breaks between statements is reported by the next statement.
   client.on('error', () => undefined);
-  await client.connect();
+  const major = watchVersion(client);
   try {
+    await client.connect();
+    await client.query(sessionSettingsSql(major()));
     // Our own rights and names only: no search_path of the role, no wait without an end, no wait for standbys that are away.
-    await client.query(`set search_path = public; set synchronous_commit = local;
+    await client.query(`set search_path = public; set synchronous_commit = local; set check_function_bodies = off;
       set statement_timeout = ${milliseconds(options.statementTimeoutMs ?? 60_000)}`);
     const { rows } = await client.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
     if (rows[0]?.standby !== false) {

@@ -4,40 +4,52 @@
  */
 import { existsSync } from 'node:fs';
 import { parseConninfo, withKeywords } from '../core/conninfo.js';
-import { remembering } from '../core/recent.js';
+import { readService } from './service-file.js';
 
 export const defaultPort = '5432';
 
-/** Debian compiles in the first, the sources the second. The one in which a server of that port listens, else the one that is there. */
+/** The directory is compiled into libpq: Debian's, that of the sources, and another name of the first. */
+export const defaultSocketFolders: readonly string[] = ['/var/run/postgresql', '/tmp', '/run/postgresql'];
+
+/** The default directory in which a server of that port listens, else the first that exists. */
 export function defaultSocketFolder(port: string = defaultPort): string {
-  const folders = ['/var/run/postgresql', '/tmp'] as const;
-  const serving = folders.find((folder) => existsSync(`${folder}/.s.PGSQL.${port}`));
-  return serving ?? (existsSync(folders[0]) ? folders[0] : folders[1]);
+  const serving = defaultSocketFolders.find((folder) => existsSync(`${folder}/.s.PGSQL.${port}`));
+  return serving ?? defaultSocketFolders.find((folder) => existsSync(folder)) ?? '/tmp';
 }
 
-/** A node's conninfo that leaves nothing of its address to the environment. Whole, or unreadable, it stays as it is. */
+/**
+ * A registered conninfo with its address written out, from its service or from libpq's defaults. The core
+ * compares addresses and builds primary_conninfo by the text alone. A conninfo that has its address, does not
+ * parse or names an unknown service is returned as it is.
+ */
 export function wholeConninfo(conninfo: string): string {
-  const { port, hasHost, hasPort } = addressIn(conninfo);
-  if (hasHost && hasPort) return conninfo;
-  return withKeywords(conninfo, {
-    ...(hasHost ? {} : { host: defaultSocketFolder(port), hostaddr: null }),
-    ...(hasPort ? {} : { port }),
-  });
+  const parsed = parseConninfo(conninfo);
+  if (parsed.kind === 'problem') return conninfo;
+  const own = parsed.keywords;
+  const name = own.get('service');
+  const service = name === undefined ? new Map<string, string>() : lastDefinition(name);
+  if (service === undefined) return conninfo;
+  const given = (keyword: string): string => own.get(keyword) ?? service.get(keyword) ?? '';
+  const port = given('port') || defaultPort;
+  const hostaddr = given('hostaddr');
+  const host = given('host') || (hostaddr === '' ? defaultSocketFolder(port) : '');
+  const missing = Object.entries({ host, hostaddr, port }).filter(
+    ([keyword, value]) => value !== '' && !own.get(keyword),
+  );
+  return missing.length === 0 ? conninfo : withKeywords(conninfo, Object.fromEntries(missing));
 }
 
-/** Remembered: every look at a server asks this of every node. Where the socket is may change, and is looked up each time. */
-const addressIn = remembering((conninfo: string) => {
-  const parsed = parseConninfo(conninfo);
-  // What cannot be read, or stands elsewhere, is left as it is.
-  if (parsed.kind === 'problem' || parsed.keywords.has('service'))
-    return { port: defaultPort, hasHost: true, hasPort: true };
-  const { keywords } = parsed;
-  return {
-    port: keywords.get('port') || defaultPort,
-    hasHost: Boolean(keywords.get('host') || keywords.get('hostaddr')),
-    hasPort: Boolean(keywords.get('port')),
-  };
-});
+const definitions = new Map<string, ReadonlyMap<string, string>>();
+
+/** A node keeps its address while the service file is being replaced: without one it is another voter. */
+function lastDefinition(service: string): ReadonlyMap<string, string> | undefined {
+  try {
+    definitions.set(service, readService(service));
+  } catch {
+    // The next connection to that node reports the reason.
+  }
+  return definitions.get(service);
+}
 
 /** Where a conninfo leads, libpq's defaults and PG* variables applied. */
 export interface Target {

@@ -8,6 +8,7 @@ import type pg from 'pg';
 import pgListen from 'pg-listen';
 import type { Emit, Notifications } from '../ports.js';
 import { clientConfigOf, queryWithDeadline } from './connect.js';
+import { withoutLimits } from './session-settings.js';
 
 const channel = 'pgkeeper';
 /** Every third try of a dead master costs nothing; a master that came back is listened to within this time. */
@@ -25,6 +26,7 @@ export class PostgresNotifications implements Notifications {
   #subscriber: Subscriber | null = null;
   #timer: NodeJS.Timeout | null = null;
   #generation = 0;
+  #isHintDue = false;
 
   constructor(ownConninfo: string, deadlineMs: () => number, emit: Emit) {
     this.#ownConninfo = ownConninfo;
@@ -56,7 +58,7 @@ export class PostgresNotifications implements Notifications {
     const config = await clientConfigOf(this.#target, options, (client) => refuseStandby(client, deadlineMs));
     if (generation !== this.#generation) return;
     const subscriber = pgListen.default(
-      { ...config, query_timeout: deadlineMs },
+      { ...config, options: withoutLimits(config.options), query_timeout: deadlineMs },
       {
         parse: (payload: string) => payload,
         // No try of its own: each is a new process on a server that may be just stopping.
@@ -69,11 +71,21 @@ export class PostgresNotifications implements Notifications {
       if (generation === this.#generation) this.#restart(retryPauseMs);
     });
     subscriber.events.on('connected', () => this.#emit({ kind: 'hint' }));
-    subscriber.notifications.on(channel, () => this.#emit({ kind: 'hint' }));
+    subscriber.notifications.on(channel, () => this.#hintSoon());
     await subscriber.connect();
     if (generation !== this.#generation) return;
     await subscriber.listenTo(channel);
     this.#emit({ kind: 'hint' });
+  }
+
+  /** Any role can send thousands of notifications at once, which would overflow the worker's mailbox. */
+  #hintSoon(): void {
+    if (this.#isHintDue) return;
+    this.#isHintDue = true;
+    setImmediate(() => {
+      this.#isHintDue = false;
+      this.#emit({ kind: 'hint' });
+    });
   }
 
   /** close() may hang on a frozen server, so nobody waits for it; a late rejection is nobody's news. */

@@ -1,41 +1,38 @@
-/** ~/.pgpass: host:port:database:user:password, `*` matches all, `\` escapes. Ignored, as libpq does, when others may read it. */
+/**
+ * libpq's password file: lines of host:port:database:user:password, where `*` matches anything and `\`
+ * escapes. A file that others may access is ignored.
+ */
 import { readFileSync, statSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { join } from 'node:path';
-import type { Target } from './node-address.js';
+import { defaultSocketFolders, type Target } from './node-address.js';
+import { inHome } from './service-file.js';
 
-function fieldsOf(line: string): readonly string[] {
-  const fields: string[] = [''];
-  for (let i = 0; i < line.length; i++) {
-    const char = line.charAt(i);
-    if (char === ':' && fields.length < 5) fields.push('');
-    else fields[fields.length - 1] += char === '\\' && i + 1 < line.length ? line.charAt(++i) : char;
-  }
-  return fields;
+const field = String.raw`((?:\\.|[^:\\])*)`;
+const linePattern = new RegExp(String.raw`^${field}:${field}:${field}:${field}:((?:\\.|[^:])*)`, 's');
+
+function unescaped(text: string): string {
+  return text.replace(/\\(.)/gs, '$1');
 }
 
-export function passwordFromFile(path: string | undefined, target: Target): string | undefined {
-  const file = path ?? join(homedir(), '.pgpass');
-  let text: string;
+function linesOf(file: string): readonly string[] {
   try {
-    if ((statSync(file).mode & 0o077) !== 0) return undefined;
-    text = readFileSync(file, 'utf8');
+    const stat = statSync(file);
+    return stat.isFile() && (stat.mode & 0o077) === 0 ? readFileSync(file, 'utf8').split(/\r*\n|\r+$/) : [];
   } catch {
-    return undefined;
+    return [];
   }
-  const host = target.calledHost.startsWith('/') ? 'localhost' : target.calledHost;
-  for (const line of text.split('\n')) {
-    if (line.startsWith('#') || line.trim() === '') continue;
-    const [fileHost, port, database, user, password] = fieldsOf(line.replace(/\r$/, ''));
-    const matches = (field: string | undefined, value: string) => field === '*' || field === value;
-    if (
-      matches(fileHost, host) &&
-      matches(port, String(target.port)) &&
-      matches(database, target.database) &&
-      matches(user, target.user)
-    ) {
-      return password;
-    }
+}
+
+/** An empty path means ~/.pgpass, and an empty password means none. */
+export function passwordFromFile(path: string | undefined, target: Target): string | undefined {
+  const { calledHost, port, database, user } = target;
+  // `localhost` also stands for the default socket directory, but not for any other.
+  const hosts = defaultSocketFolders.includes(calledHost) ? [calledHost, 'localhost'] : [calledHost];
+  const wanted = [hosts, [String(port)], [database], [user]];
+  for (const line of linesOf(path || (inHome('.pgpass') ?? ''))) {
+    const fields = line.startsWith('#') ? undefined : linePattern.exec(line)?.slice(1);
+    if (fields === undefined) continue;
+    if (wanted.every((values, i) => fields[i] === '*' || values.includes(unescaped(fields[i] ?? ''))))
+      return unescaped(fields[4] ?? '') || undefined;
   }
   return undefined;
 }

@@ -7,7 +7,7 @@ import type pg from 'pg';
 import { placeOf } from '../core/conninfo.js';
 import { maskedMessageOf } from '../core/error-text.js';
 import type { Emit, Pools } from '../ports.js';
-import { discardClient, openClient, queryWithDeadline } from './connect.js';
+import { discardClient, noPassword, openClient, queryWithDeadline } from './connect.js';
 
 const connectBoundMs = 2000;
 /** RESUME and what comes before it take no time on a PgBouncer that works. */
@@ -196,10 +196,10 @@ export async function examineConsole(conninfo: string, applicationName: string):
   }
 }
 
-/** The driver's words for a password that nobody has given help nobody. */
+/** Says where the password of a console belongs, if none was given. */
 function consoleText(error: unknown): string {
   const text = maskedMessageOf(error);
-  return /password must be a (non-empty )?string/.test(text)
+  return text.startsWith(noPassword)
     ? 'it asks for a password and none is given: ~/.pgpass of the user the worker runs as, database pgbouncer'
     : text;
 }

@@ -7,6 +7,8 @@ import { chownSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatConninfo, parseConninfo, secretKeywords } from '../core/conninfo.js';
+import { resolveKeywords, withoutService } from '../postgres/connection-parameters.js';
+import { withoutLimits } from '../postgres/session-settings.js';
 
 export interface ProgramAccess {
   /** What the program is given to connect with. */
@@ -35,19 +37,28 @@ export async function withProgramAccess<T>(
   asOwnerOf: string,
   work: (access: ProgramAccess) => Promise<T>,
 ): Promise<T> {
-  const parsed = parseConninfo(conninfo);
+  // The program may run as another user, who has another service file.
+  const parsed = parseConninfo(withoutService(conninfo));
   if (parsed.kind !== 'parsed') throw new Error(parsed.message);
   const open = new Map([...Object.entries(lifeSigns), ...parsed.keywords]);
+  const resolved = resolveKeywords(conninfo);
+  open.set('options', withoutLimits(resolved.get('options')));
   const secrets = secretKeywords.flatMap((keyword) => {
     const value = open.get(keyword);
     open.delete(keyword);
     return value === undefined ? [] : [[keyword, value] as const];
   });
   // What this process was started with is not handed on by itself (run-command.ts).
-  const password = secrets.find(([keyword]) => keyword === 'password')?.[1] ?? process.env['PGPASSWORD'];
-  const environment = password === undefined ? {} : { PGPASSWORD: password };
+  const password = resolved.get('password');
+  const environment = {
+    ...(password === undefined ? {} : { PGPASSWORD: password }),
+    // The program must reach the server that pgkeeper's own sessions reach.
+    ...(process.env['PGHOSTADDR'] ? { PGHOSTADDR: resolved.get('hostaddr') ?? '' } : {}),
+  };
   const others = secrets.filter(([keyword]) => keyword !== 'password');
-  if (others.length === 0) return work({ conninfo: formatConninfo(open), environment });
+  // The service of this file also keeps libpq from looking PGSERVICE up again.
+  if (others.length === 0 && process.env['PGSERVICE'] === undefined)
+    return work({ conninfo: formatConninfo(open), environment });
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
   try {
     const file = writeServiceFile(folder, others, asOwnerOf);

@@ -51,10 +51,7 @@ test("the driver's words become an operator's", () => {
   const text = (kind: Parameters<typeof failureText>[0]['kind'], message: string) =>
     failureText({ kind, message });
   assert.equal(text('refused', 'connect ECONNREFUSED 10.0.0.1:5432'), 'connection refused by 10.0.0.1:5432');
-  assert.equal(
-    text('auth', 'SASL: SCRAM-SERVER-FIRST-MESSAGE: client password must be a string'),
-    'the server asks for a password, and none was given',
-  );
+  assert.equal(text('local', 'ENOENT: no such file'), 'ENOENT: no such file');
   assert.match(text('unreachable', 'getaddrinfo ENOTFOUND db'), /host name not found/);
   assert.equal(text('timeout', 'timeout expired'), 'no answer in time');
   assert.equal(
@@ -84,23 +81,12 @@ test('detail and hint of the server are kept, a missing registry is explained', 
   assert.match(missing.hints.join(' '), /CREATE EXTENSION pg_keeper CASCADE.*pgkeeper migrate/);
 });
 
-test('a PG* variable that cannot be obeyed is refused, not passed over', () => {
-  const whole = 'host=h port=1 user=u dbname=d';
-  const cases: readonly (readonly [name: string, value: string, conninfo: string, refused: boolean])[] = [
-    ['PGSERVICE', 'other', 'host=h', true],
-    ['PGSERVICE', 'other', whole, false],
-    ['PGREQUIREAUTH', 'scram-sha-256', whole, true],
-    ['PGCHANNELBINDING', 'require', whole, true],
-    ['PGCHANNELBINDING', 'prefer', whole, false],
-  ];
-  for (const [name, value, conninfo, refused] of cases) {
-    process.env[name] = value;
-    try {
-      if (refused)
-        assert.throws(() => targetOf(conninfo), new RegExp(`^ConninfoError: ${name} is not supported`));
-      else assert.equal(targetOf(conninfo).host, 'h');
-    } finally {
-      delete process.env[name];
-    }
+test('PGHOSTADDR counts for a conninfo that was typed, and never redirects a registered one', () => {
+  process.env['PGHOSTADDR'] = '127.0.0.9';
+  try {
+    assert.equal(targetOf(conninfoOf({ host: 'h' })).host, '127.0.0.9');
+    assert.equal(targetOf('host=h port=1').host, 'h');
+  } finally {
+    delete process.env['PGHOSTADDR'];
   }
 });

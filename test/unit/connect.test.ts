@@ -12,14 +12,14 @@ import { openClient } from '../../src/postgres/connect.js';
 import { ScriptedServer } from '../support/scripted-server.js';
 import { skipLoudly } from '../support/skip.js';
 
-test('a server without TLS is asked for it once, and not again with each connection', async () => {
+test('a server without TLS is used on the connection that asked for it', async () => {
   let asked = 0;
   let connections = 0;
   const isSslRequest = (bytes: Buffer) => bytes.length === 8 && bytes.readInt32BE(4) === 80_877_103;
   const server = createServer((socket) => {
     connections += 1;
     socket.on('error', () => undefined);
-    socket.once('data', (bytes) => {
+    socket.on('data', (bytes) => {
       if (isSslRequest(bytes)) {
         asked += 1;
         socket.write('N');
@@ -36,12 +36,9 @@ test('a server without TLS is asked for it once, and not again with each connect
         connectTimeoutMs: 5000,
       });
     await assert.rejects(open('prefer'), /terminated/);
-    assert.deepEqual([connections, asked], [2, 1]);
-    await assert.rejects(open('prefer'), /terminated/);
-    assert.deepEqual([connections, asked], [3, 1]);
-    // Who insists on TLS is told that there is none, whatever is known.
-    await assert.rejects(open('require'), /SSL/);
-    assert.deepEqual([connections, asked], [4, 2]);
+    assert.deepEqual([connections, asked], [1, 1]);
+    await assert.rejects(open('require'), /does not support SSL/);
+    assert.deepEqual([connections, asked], [2, 2]);
   } finally {
     server.close();
   }

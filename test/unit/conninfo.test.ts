@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { formatConninfo, maskConninfo, parseConninfo, withKeywords } from '../../src/core/conninfo.js';
+import { registeredConninfoProblem } from '../../src/core/conninfo-rules.js';
 import { formatLsn, parseLsn } from '../../src/core/lsn.js';
 import { ballotOf, ballotText, originOf, toldOrigins } from '../../src/core/votes/ballot.js';
 import { fencedConninfo, followConninfo, nowhereConninfo } from '../../src/core/watch/following.js';
@@ -62,7 +63,7 @@ test('no secret survives masking, in either form and however it is quoted', () =
     fc.property(
       fc
         .string({ minLength: 6, maxLength: 20 })
-        .filter((text) => /^[\w!#$%*+,;<>^~ '\\-]+$/.test(text) && text.trim().length > 5),
+        .filter((text) => /^[\w!#$%&*+,;<>^~ '\\-]+$/.test(text) && text.trim().length > 5),
       (secret) => {
         const text = `failed: ${formatConninfo(
           new Map([
@@ -75,7 +76,45 @@ test('no secret survives masking, in either form and however it is quoted', () =
       },
     ),
   );
-  assert.equal(maskConninfo('postgresql://u:geheim@h/db'), 'postgresql://u:***@h/db');
+  for (const [text, masked] of [
+    ['postgresql://u:geheim@h/db', 'postgresql://u:***@h/db'],
+    ['postgresql://u:a?b@c/d@h/db', 'postgresql://u:***@h/db'],
+    ['postgresql://h:5/db?user=a@b&password=ab&port=1', 'postgresql://h:5/db?user=a@b&password=***&port=1'],
+    ['password=ab&cd host=h', 'password=*** host=h'],
+    ['sslpassword=&cd host=h', 'sslpassword=*** host=h'],
+  ] as const)
+    assert.equal(maskConninfo(text), masked);
+});
+
+test('a registered conninfo must lead a worker to one server, and a refusal names the keyword', () => {
+  for (const words of [
+    'gssencmode=require',
+    'sslcertmode=require',
+    'min_protocol_version=3.2',
+    'scram_client_key=geheim',
+    'requirepeer=postgres',
+    'host=a,b',
+    'target_session_attrs=read-write',
+    'replication=database',
+    'channel_binding=Require',
+  ]) {
+    const problem = registeredConninfoProblem(`password=geheim ${words}`) ?? '';
+    assert.ok(
+      problem.includes(words.replace(/=.*/, '')) && !problem.includes('geheim'),
+      `${words}: ${problem}`,
+    );
+  }
+  for (const conninfo of [
+    'service=n1',
+    'host=a channel_binding=require requirepeer=x',
+    'postgres://q:a?b@h?',
+  ])
+    assert.equal(registeredConninfoProblem(conninfo), null);
+});
+
+test('the hostaddr of a service cannot lead a standby back to its old master', () => {
+  const stopped = keywords(fencedConninfo('service=old'));
+  assert.deepEqual(stopped, { service: 'old', host: '/pgkeeper-no-server', hostaddr: '' });
 });
 
 test('a changed password of the registry goes to who streams with its role, and to nobody else', () => {

@@ -1,8 +1,9 @@
 /** What a failed connection tells: only what a living server said is a sign of life. */
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { isSignOfLife } from '../../src/core/types.js';
-import { classifyFailure, speaksProtocol } from '../../src/postgres/failure.js';
+import { ConninfoError, classifyFailure, speaksProtocol } from '../../src/postgres/failure.js';
 import { linkFailureOf } from '../../src/postgres/link-failure.js';
 
 /** As Node.js makes them. */
@@ -28,4 +29,17 @@ test('what a server answers is one', () => {
     const { kind } = classifyFailure(Object.assign(new Error(message), { code, routine: 'x' }));
     assert.equal(isSignOfLife(linkFailureOf(kind)), true, code);
   }
+});
+
+test('a local error is neither a sign of life nor evidence of a crash', async () => {
+  const missingFile: unknown = await readFile('/nonexistent/root.crt').catch((error: unknown) => error);
+  for (const error of [missingFile, new ConninfoError('invalid connect_timeout value'), new TypeError('x')]) {
+    const { kind } = classifyFailure(error);
+    assert.deepEqual([kind, speaksProtocol(kind), linkFailureOf(kind)], ['local', false, 'unreachable']);
+  }
+});
+
+test("the text of a server's error does not decide its kind", () => {
+  for (const message of ['timeout', 'connection closed', 'SASL', 'Verbindung beendet'])
+    assert.equal(classifyFailure(Object.assign(new Error(message), { code: 'XX000' })).kind, 'other');
 });

@@ -8,7 +8,7 @@ import { keywordOf, withKeywords } from '../../core/conninfo.js';
 import type { Observation, Voter } from '../../core/types.js';
 import { followConninfo } from '../../core/watch/following.js';
 import { ConninfoError, openClient, queryWithDeadline } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { classifyFailure, sqlStateOf } from '../../postgres/failure.js';
 import { answered, type ClusterLook } from '../cluster-look.js';
 import { failureText } from '../failure-text.js';
 import { openFor } from './check-facts.js';
@@ -135,7 +135,9 @@ async function tryHere(conninfo: string): Promise<string | null> {
     client.end().catch(() => undefined);
     return null;
   } catch (error) {
-    const text = failureText(classifyFailure(error));
+    // The server's own text may be in any language.
+    const text =
+      sqlStateOf(error) === '28P01' ? 'password authentication failed' : failureText(classifyFailure(error));
     return error instanceof ConninfoError || saysNothing.test(text) ? null : text;
   }
 }
@@ -188,7 +190,7 @@ function mendOf(to: string, user: string, reason: string, group: readonly Refusa
   }
   if (/password/i.test(reason))
     return `on ${names}: write the password into primary_conninfo, or for every node into ~/.pgpass of the user who runs PostgreSQL:\n*:*:*:${user}:PASSWORD`;
-  return `on ${names}: what primary_conninfo has beside the address must fit ${to} too`;
+  return `on ${names}: the user, password and TLS options of primary_conninfo must fit ${to} too`;
 }
 
 /** md5 takes passwords kept as SCRAM, too. */
