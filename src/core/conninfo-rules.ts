@@ -51,7 +51,7 @@ export function isSocketHost(host: string): boolean {
 }
 
 function isInteger(text: string): boolean {
-  return /^\s*[+-]?\d+\s*$/.test(text) && Math.abs(Number(text)) < 2 ** 31;
+  return /^[ \t-\r]*[+-]?\d+[ \t-\r]*$/.test(text) && Math.abs(Number(text)) < 2 ** 31;
 }
 
 function invalidValue(found: Keywords): string | null {
