@@ -96,8 +96,11 @@ function conninfoTowards(from: Node, to: Node): string {
 }
 
 const askMs = 2000;
-/** Silence is a matter of reachability, and a full server has refused nobody's name. */
-const saysNothing = /no answer in time|max_wal_senders/;
+/**
+ * Silence is a matter of reachability, and a full server has refused nobody's name. A server that answers a
+ * statement with an error has accepted the connection: a WAL sender takes no SQL.
+ */
+const saysNothing = /no answer in time|max_wal_senders|^the server answered with an error/;
 /** As pgkeeper.connection_failure words it. */
 const wantsPassword = /^dblink asks a role that is not superuser/;
 
