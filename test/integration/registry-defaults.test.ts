@@ -101,10 +101,8 @@ for (const [title, settings] of Object.entries(defaults)) {
     assert.equal(await call(`del_witness('w')`), true);
     const { out } = await pgkeeper(['check', '--json', '-d', servers.master.conninfo()]);
     const { findings } = JSON.parse(out) as { findings: Finding[] };
-    const unreached = findings.filter(
-      ({ level, topic }) => level !== 'ok' && /reach|dblink|poll/.test(topic),
-    );
-    assert.deepEqual(unreached, []);
+    const reach = findings.filter(({ topic }) => topic === 'reachability').map(({ text }) => text);
+    assert.deepEqual(reach, ['every node reaches every other, both ways']);
     assert.equal(await call(`del_node('n2')`), true);
   });
 }
