@@ -289,11 +289,11 @@ declare
   results bigint;
   answer  text;
 begin
-  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, format(
+  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, case when query like 'SHOW %' then query else format(
     'set transaction isolation level read committed; set local statement_timeout = %s; set local lock_timeout = 0;'
     ' set local search_path = pg_catalog, pg_temp; set local exit_on_error = off; set local jit = off;'
     ' select case when current_setting(''transaction_timeout'', true) <> ''0'' then set_config(''transaction_timeout'', ''0'', true) end; %s',
-    least(left_ms + 1000, 2147483647), query);
+    least(left_ms + 1000, 2147483647), query) end;
   -- One result for each statement. The connection takes no other query until an empty result has been read.
   loop
     execute format('select %s.dblink_is_busy($1)', dblink) into busy using link;
@@ -356,6 +356,9 @@ begin
       -- In every language a server's message follows its severity, a colon and two blanks. fe_sendauth is not translated.
       refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
       failure := case
+        -- connect_timeout counts whole seconds and may end one early. The time tells a timeout in any language.
+        when link is null and not refused
+             and clock_timestamp() >= deadline - least(1000, timeout_ms - 900) * interval '1 ms' then 'no answer in time'
         when link is null then pgkeeper.connection_failure(state, detail)
         when state like '08%' then 'the connection was lost or gave no answer in time'
         else 'the server answered with an error, SQLSTATE ' || state end;

@@ -5,6 +5,7 @@
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { wholeConninfo } from '../postgres/node-address.js';
+import { isWorkerSql } from '../postgres/worker-role.js';
 import type { LoadedSettings } from '../settings/load.js';
 import type { Settings } from '../settings/settings.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
@@ -16,7 +17,7 @@ const boundMs = 2000;
 /** Which server it is: no other has started at that microsecond on that port. $1 = the name. */
 const identitySql = `select extract(epoch from pg_postmaster_start_time())::text || ' ' || current_setting('port') as server,
   coalesce(current_setting('pg_keeper.node_name', true) = $1, false) or exists (select from pg_stat_activity a
-    where a.application_name like 'pgk %'
+    where a.application_name like 'pgk %' and ${isWorkerSql}
       and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || $1, 63) = a.application_name) as goes_by_it`;
 
 interface Identity {

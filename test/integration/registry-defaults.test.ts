@@ -10,6 +10,7 @@ import type { Finding } from '../../src/cli/check/finding.js';
 import { withKeywords } from '../../src/core/conninfo.js';
 import { nameThatShows, shownNameSql } from '../../src/postgres/worker-settings.js';
 import { until } from '../../src/testbed/until.js';
+import { BrokenServer } from '../support/broken-servers.js';
 import { byHand } from '../support/by-hand.js';
 import { pgkeeper } from '../support/command-line.js';
 import { refusal } from '../support/refusal.js';
@@ -103,6 +104,8 @@ for (const [title, settings] of Object.entries(defaults)) {
     const { findings } = JSON.parse(out) as { findings: Finding[] };
     const reach = findings.filter(({ topic }) => topic === 'reachability').map(({ text }) => text);
     assert.deepEqual(reach, ['every node reaches every other, both ways']);
+    const asReplica = `ask('${conninfo('n2')} replication=true', 'SHOW port', 5000)`;
+    assert.deepEqual(await call(asReplica), { answer: String(servers.get('n2').port) });
     assert.equal(await call(`del_node('n2')`), true);
   });
 }
@@ -185,6 +188,17 @@ test('a refusal is told from silence when the servers speak German', async (cont
     assert.match(message, /^the server refuses the connection: .*Passw.*"\*\*\*"/i);
     assert.doesNotMatch(text, /hush|secretive/);
     assert.match((await facts({ port: '1' })).message, /^the server does not answer: /);
+  }
+  const silent = await BrokenServer.start('accepts only');
+  try {
+    const rows = await servers.master.query(
+      `select pgkeeper.ask($1, 'select 1', 2000)`,
+      [silent.conninfo],
+      'plain',
+    );
+    assert.deepEqual(rows, [{ ask: { failure: 'no answer in time' } }]);
+  } finally {
+    await silent.stop();
   }
 });
 

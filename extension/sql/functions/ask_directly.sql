@@ -35,6 +35,9 @@ begin
       -- In every language a server's message follows its severity, a colon and two blanks. fe_sendauth is not translated.
       refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
       failure := case
+        -- connect_timeout counts whole seconds and may end one early. The time tells a timeout in any language.
+        when link is null and not refused
+             and clock_timestamp() >= deadline - least(1000, timeout_ms - 900) * interval '1 ms' then 'no answer in time'
         when link is null then pgkeeper.connection_failure(state, detail)
         when state like '08%' then 'the connection was lost or gave no answer in time'
         else 'the server answered with an error, SQLSTATE ' || state end;

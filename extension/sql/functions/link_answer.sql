@@ -2,6 +2,7 @@
 -- would wait for a frozen server for ever. The pauses between polls grow from 1 to 20 ms.
 -- The defaults of the other server and role are overridden first: a standby refuses serializable transactions,
 -- and a short timeout would look like a dead server. SET LOCAL leaves nothing behind in a connection pooler.
+-- SHOW is sent alone: it depends on none of them, and `pgkeeper check` sends it on replication connections, which take no SQL.
 
 create function pgkeeper.link_answer(link text, query text, deadline timestamptz) returns text
 language plpgsql volatile
@@ -16,11 +17,11 @@ declare
   results bigint;
   answer  text;
 begin
-  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, format(
+  execute format('select %s.dblink_send_query($1, $2)', dblink) using link, case when query like 'SHOW %' then query else format(
     'set transaction isolation level read committed; set local statement_timeout = %s; set local lock_timeout = 0;'
     ' set local search_path = pg_catalog, pg_temp; set local exit_on_error = off; set local jit = off;'
     ' select case when current_setting(''transaction_timeout'', true) <> ''0'' then set_config(''transaction_timeout'', ''0'', true) end; %s',
-    least(left_ms + 1000, 2147483647), query);
+    least(left_ms + 1000, 2147483647), query) end;
   -- One result for each statement. The connection takes no other query until an empty result has been read.
   loop
     execute format('select %s.dblink_is_busy($1)', dblink) into busy using link;

@@ -112,7 +112,9 @@ function ownFindings(
 ): readonly Finding[] {
   const registered = servers.find((facts) => facts.name === own.name);
   if (registered === undefined) return findingsOfServer(own, context);
-  return registered === own || registered.role === own.role ? [] : roleFindings(own, context);
+  if (registered === own || registered.role === own.role) return [];
+  // Another superuser is the operator, whose statement logging does not concern the workers' password.
+  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser });
 }
 
 function contextOf(
