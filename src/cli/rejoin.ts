@@ -13,6 +13,7 @@ import type { Observation, Voter } from '../core/types.js';
 import { ballotOf, ballotText } from '../core/votes/ballot.js';
 import { followConninfo } from '../core/watch/following.js';
 import { targetOf } from '../postgres/connect.js';
+import { typedConninfo } from '../postgres/connection-parameters.js';
 import { tell } from '../postgres/registry.js';
 import { readControlFile } from '../process/control-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
@@ -172,7 +173,9 @@ async function refuseWritable(settings: Settings, dataDirectory: string): Promis
 }
 
 async function sourceOf(settings: Settings, dataDirectory: string, options: RejoinOptions): Promise<string> {
-  if (options.from !== undefined) return options.from;
+  // Of several hosts, the one that answered and meets target_session_attrs.
+  if (options.from !== undefined)
+    return withSession(typedConninfo(options.from), async ({ conninfo }) => conninfo);
   try {
     return (await findMaster(knownNodes(dataDirectory), settings.nodeName)).conninfo;
   } catch (error) {

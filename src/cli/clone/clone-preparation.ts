@@ -5,6 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { typedConninfo } from '../../postgres/connection-parameters.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { hasBaseBackup } from '../../process/copy/fill-copy.js';
 import { nodeNameProblem } from '../../settings/check.js';
@@ -50,12 +51,13 @@ export interface PreparedClone {
 }
 
 export async function prepareClone(options: CloneOptions): Promise<PreparedClone> {
+  const from = typedConninfo(options.from);
   const found = new Refusals();
   const target = cloneTarget(options.dataDirectory);
   const name = await found.gather(() => nameOf(options, target));
   const plan = await planOf(options, found);
   const notes = await claimTarget(target, options, found);
-  const session = await found.gather(() => connect(withDatabase(options.from)));
+  const session = await found.gather(() => connect(withDatabase(from)));
   try {
     const source = session === null ? null : await cloneSource(session, name, plan.slot, found);
     const binDirectory = source === null ? null : await judge(source, target, options, found);

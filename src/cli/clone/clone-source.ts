@@ -4,7 +4,7 @@ import { keywordOf, withKeywords } from '../../core/conninfo.js';
 import { queryWithDeadline, targetOf, withClient } from '../../postgres/connect.js';
 import { classifyFailure } from '../../postgres/failure.js';
 import { sizeOf } from '../../process/copy/copy-source.js';
-import { limits } from '../check/check-cluster.js';
+import { limits } from '../check/check-limits.js';
 import { withOwnPassword } from '../connection-options.js';
 import type { CommandFailure } from '../exit-codes.js';
 import { failureText } from '../failure-text.js';
