@@ -36,11 +36,11 @@ const dependsOnVersion =
   /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
 /** Single servers, in folders and on ports of their own: no times of a cluster are looked at. */
 const isLight =
-  /(registry-.*|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|commands-refused|older-source|copy-inside|copy-source|former-master)\.test\.js$/;
+  /(registry-.*|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|commands-refused|older-source|copy-inside|copy-source|former-master|libpq)\.test\.js$/;
 /** Clusters in which little hangs on when things happen: several at a time, with a longer T. In this order, the longest first. */
 const patient =
   `two-nodes rejoin archive-gap slots planned-work pgbouncer witness clone commands behind-its-back rolling-upgrade
-  standbys advice boot adopt failover-by-hand missing-wal archive service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
+  standbys advice operator-mistakes session-defaults boot adopt failover-by-hand missing-wal archive service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
     /\s+/,
   );
 const placeOf = (file) => patient.indexOf(basename(file, '.test.js'));

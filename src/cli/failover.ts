@@ -21,6 +21,7 @@ import { confirm } from './confirmation.js';
 import { type ConnectionOptions, conninfoOf } from './connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 import { type Forecast, forecastOf, pausedText } from './forecast.js';
+import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 import type { Obstacle } from './obstacles.js';
 import { print, printJson, say, wrapped } from './output.js';
@@ -47,6 +48,8 @@ interface Outlook {
   readonly majority_lost: boolean;
   /** Nodes of which one or more may have acknowledged commits that are not here. */
   readonly awaited: readonly string[];
+  /** Why the target may lack acknowledged commits that the election cannot give it. */
+  readonly lacks_commits: string | null;
   readonly blocked_by: readonly string[];
   /** Of the target, and of the nodes that an election needs. */
   readonly obstacles: readonly Obstacle[];
@@ -75,8 +78,10 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
       exitCodes.refused,
       `${target} is not promoted: it could lose acknowledged commits`,
       [
-        'Bring back what is awaited: then it goes on by itself.',
-        `If that is gone for good: pgkeeper failover ${target} --accept-data-loss`,
+        outlook.lacks_commits === null
+          ? 'Bring back what is awaited: then it goes on by itself.'
+          : 'Choose another node: pgkeeper explain ranks them.',
+        `If ${outlook.lacks_commits === null ? 'that is gone for good' : 'no other is left'}: pgkeeper failover ${target} --accept-data-loss`,
       ],
     );
   if (options.yes !== true) await confirmStill(outlook, options);
@@ -158,7 +163,9 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
   const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
   // A priority of 0 and a pause keep a node from standing by itself; nothing is lost by its being named.
   const harmless = [neverPromoted(cluster)?.text, pausedText];
-  const isLoss = majorityLost || forecast.blocked_by.some((block) => !harmless.includes(block));
+  const lacksCommits = missingCommitsText(cluster, node.voter.name);
+  const isLoss =
+    majorityLost || lacksCommits !== null || forecast.blocked_by.some((block) => !harmless.includes(block));
   const unfenced = unfencedMaster(cluster, isLoss);
   return {
     target: node.voter.name,
@@ -170,6 +177,7 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
     awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
     blocked_by: [...new Set([...obstacles.map(({ text }) => text), ...forecast.blocked_by])],
     obstacles,
+    lacks_commits: lacksCommits,
     unfenced,
     loses_sync: cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null),
     needs_acceptance: isLoss || unfenced !== null,
@@ -197,6 +205,8 @@ function linesOf(outlook: Outlook): readonly string[] {
     ),
     ...outlook.obstacles.map(({ mend }) => `Way out: ${mend}`),
   ];
+  if (outlook.lacks_commits !== null)
+    lines.push(`Warning: ${outlook.lacks_commits}. Those commits would be lost.`);
   if (outlook.unfenced !== null)
     lines.push(
       `Nobody has fenced ${outlook.unfenced} in the pause. Make sure that it is down: else it goes on taking writes, which would be lost.`,

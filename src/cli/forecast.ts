@@ -23,8 +23,9 @@ import {
 } from './cluster-look.js';
 import { failureText } from './failure-text.js';
 import { heldCommitsOf } from './held-commits.js';
+import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
-import { type Obstacle, obstaclesOf, obstacleText } from './obstacles.js';
+import { isOfReplay, type Obstacle, obstaclesOf, obstacleText } from './obstacles.js';
 import { formatBytes } from './output.js';
 import { quorumOf, twoNodesText } from './quorum-look.js';
 import { wayOutOf } from './way-out.js';
@@ -132,6 +133,7 @@ export function forecastOf(cluster: ClusterLook): Forecast {
     commits,
     outage: first === undefined ? null : outageOf(cluster, first, active.length),
     warnings: [
+      others.flatMap(({ voter }) => (voter.kind === 'node' && missingCommitsText(cluster, voter.name)) || []),
       heldCommitsOf(cluster).map(({ text, mend }) => `${text}; ${mend}`),
       obstacles.filter(({ blocks }) => !blocks).map(obstacleText),
       blocked.length === 0
@@ -152,10 +154,7 @@ interface Election extends Pick<Forecast, 'votes' | 'commits'> {
 /** An election in which only `nodes` take part. */
 function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Election {
   const { registry } = cluster;
-  // A voter that has no cluster state counts for no majority.
-  const here = nodes.filter(
-    (node) => answered(node)?.observation.registry != null && isVoter(registry, node),
-  );
+  const here = nodes.filter((node) => isCounted(node) && isVoter(registry, node));
   const ranking = rank(
     nodes.flatMap((node) => candidateFor(registry, node) ?? []),
     preferredOf(registry),
@@ -166,7 +165,7 @@ function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Electi
   const verdict = restriction(
     registry,
     nodesHere,
-    former?.registry?.epoch === registry.epoch && former.readToEnd,
+    former?.registry?.epoch === registry.epoch && former.readToEnd && former.diverged !== true,
   );
   return {
     active,
@@ -187,6 +186,12 @@ function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Electi
   };
 }
 
+/** An election counts no voter that has no cluster state, or whose WAL cannot be compared with that of others. */
+function isCounted(node: NodeLook): boolean {
+  const observation = answered(node)?.observation;
+  return observation?.registry != null && observation.diverged !== true;
+}
+
 function lacksVotes({ votes }: Election): boolean {
   return votes.reachable < votes.needed;
 }
@@ -202,7 +207,7 @@ function isNeeded(registry: Registry, node: string, election: Election, cleared:
 
 /** The workers rank a node whose replay is held up like any other. It gives up after catchUpBoundMs. */
 function vainCandidacyText(name: string, lasting: readonly Obstacle[]): string | null {
-  if (!lasting.some(({ node, cause }) => node === name && cause !== 'vote-lock')) return null;
+  if (!lasting.some((one) => one.node === name && isOfReplay(one))) return null;
   return `${name} may stand for election first, which adds about 10 s to the outage; pgkeeper priority ${name} 0 prevents that`;
 }
 
@@ -278,8 +283,8 @@ function whyNot(cluster: ClusterLook, node: NodeLook, obstacles: readonly Obstac
   if (!isVoter(registry, node)) return 'is registered, but has no vote yet';
   const objection = objectionTo(node.voter, observation, registry);
   if (objection !== null) return objection;
-  const obstacle = obstacles.find((one) => one.node === node.voter.name);
-  if (obstacle !== undefined) return obstacle.cause === 'vote-lock' ? 'cannot vote' : 'its replay is held up';
+  const obstacle = obstacles.find((one) => one.node === node.voter.name && one.cause !== 'other-history');
+  if (obstacle !== undefined) return isOfReplay(obstacle) ? 'its replay is held up' : 'cannot vote';
   return workerStateOf(cluster, node.voter.name) === null
     ? 'has no running worker to promote it'
     : 'may not be promoted';

@@ -1,6 +1,7 @@
 /** Every node that could follow the master has priority 0: said before the master is lost, and what there is to do then. Pure. */
 import { priorityOf } from '../core/plan.js';
 import { answered, type ClusterLook } from './cluster-look.js';
+import { missingCommitsText } from './missing-commits.js';
 
 export interface NeverPromoted {
   readonly text: string;
@@ -8,7 +9,8 @@ export interface NeverPromoted {
 }
 
 /** By the nodes that answer, and by what set_priority says of the others. Null = some node may be promoted, or nothing is known. */
-export function neverPromoted({ registry, nodes }: ClusterLook): NeverPromoted | null {
+export function neverPromoted(cluster: ClusterLook): NeverPromoted | null {
+  const { registry, nodes } = cluster;
   const lookOf = (name: string) => answered(nodes.find(({ voter }) => voter.name === name))?.observation;
   const master = registry.master ?? '';
   // One that is back as a standby is a node like the others.
@@ -20,14 +22,18 @@ export function neverPromoted({ registry, nodes }: ClusterLook): NeverPromoted |
     const known = look === undefined ? priority : priorityOf(registry, name, look.priority);
     return known === undefined ? [] : [known];
   });
-  const first = others.find(({ name }) => lookOf(name) !== undefined) ?? others[0];
+  const answering = others.filter(({ name }) => lookOf(name) !== undefined);
+  const first =
+    answering.find(({ name }) => missingCommitsText(cluster, name) === null) ?? answering[0] ?? others[0];
   if (first === undefined || priorities.length === 0 || priorities.some((priority) => priority > 0))
     return null;
   const isAlive = lookOf(master)?.inRecovery === false;
+  const missing = missingCommitsText(cluster, first.name);
+  const advice = isAlive
+    ? `pgkeeper priority ${first.name} 100 makes one that may`
+    : `start ${master} again; if it is lost, pgkeeper failover ${first.name} makes that node master all the same`;
   return {
     text: 'nobody may be promoted: no node but the master has a priority above 0, and 0 is never master',
-    mend: isAlive
-      ? `pgkeeper priority ${first.name} 100 makes one that may`
-      : `start ${master} again; if it is lost, pgkeeper failover ${first.name} makes that node master all the same`,
+    mend: missing === null ? advice : `${advice} (${missing})`,
   };
 }

@@ -1,16 +1,17 @@
 /**
  * Why a server that answers cannot take part in an election, and the statement that resolves it. A standby
  * follows a new master only when its replay needs more WAL (SPEC.md, P8), and a server whose vote lock is
- * taken has no vote to give. Pure.
+ * taken has no vote to give. A server on another history follows nobody before it is rewound. Pure.
  */
 import { formatDuration } from '../core/duration.js';
-import { answered, type ClusterLook } from './cluster-look.js';
+import { answered, type ClusterLook, workerStateOf } from './cluster-look.js';
+import { missingCommitsText } from './missing-commits.js';
 import type { ConflictKind, ForeignSession } from './obstacle-facts.js';
 import type { Answered } from './server-look.js';
 
 export interface Obstacle {
   readonly node: string;
-  readonly cause: 'apply-delay' | 'recovery-conflict' | 'replay-paused' | 'vote-lock';
+  readonly cause: 'apply-delay' | 'recovery-conflict' | 'replay-paused' | 'vote-lock' | 'other-history';
   /** True: the node is of no use to an election until the operator acts. False: it only slows one down. */
   readonly lasting: boolean;
   readonly text: string;
@@ -29,7 +30,8 @@ export function obstaclesOf(cluster: ClusterLook): readonly Obstacle[] {
       kind === 'node' && look.observation.inRecovery
         ? [applyDelay(name, look, isMasterAlive), recoveryConflict(name, look), pausedReplay(name, look)]
         : [];
-    return [voteLock(name, look), ...ofReplay].filter((obstacle) => obstacle !== null);
+    const ofHistory = kind === 'node' ? otherHistory(cluster, name, look) : null;
+    return [voteLock(name, look), ofHistory, ...ofReplay].filter((obstacle) => obstacle !== null);
   });
 }
 
@@ -37,7 +39,11 @@ export function obstaclesOf(cluster: ClusterLook): readonly Obstacle[] {
 export function replayObstacles(cluster: ClusterLook): readonly Obstacle[] {
   const master = answered(cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master));
   const isStreaming = (node: string) => master?.observation.replication.some(({ name }) => name === node);
-  return obstaclesOf(cluster).filter(({ cause, node }) => cause !== 'vote-lock' && !isStreaming(node));
+  return obstaclesOf(cluster).filter((one) => isOfReplay(one) && !isStreaming(one.node));
+}
+
+export function isOfReplay({ cause }: Obstacle): boolean {
+  return cause !== 'vote-lock' && cause !== 'other-history';
 }
 
 export function obstacleText({ text, mend }: Obstacle): string {
@@ -106,6 +112,19 @@ function voteLock(
     lasting: true,
     text: `${node} cannot vote, because its vote lock (the advisory lock on the system identifier) is held or awaited by ${sessionsText(sessions)}`,
     mend: terminate(node, sessions),
+  };
+}
+
+/** Only its own worker can stop such a server and rewind it. */
+function otherHistory(cluster: ClusterLook, node: string, { observation }: Answered): Obstacle | null {
+  const isOffHistory = !observation.inRecovery || missingCommitsText(cluster, node) !== null;
+  if (node === cluster.registry.master || !isOffHistory || workerStateOf(cluster, node) !== null) return null;
+  return {
+    node,
+    cause: 'other-history',
+    lasting: true,
+    text: `${node} ${observation.inRecovery ? "has left the master's history" : 'is writable and is not the master'}, and no worker runs there to make it follow a master`,
+    mend: `start the worker of ${node} (systemctl start pgkeeper): it rewinds that server`,
   };
 }
 

@@ -1,6 +1,7 @@
 /** One look of a command at one server on an open session: what it is, who has sessions there, which settings it shows. */
 import type pg from 'pg';
 import type { WitnessKey } from '../core/effects.js';
+import { isManualPromotion } from '../core/ranking.js';
 import type { Observation } from '../core/types.js';
 import { queryWithDeadline } from '../postgres/connect.js';
 import { observeBy } from '../postgres/look.js';
@@ -138,14 +139,12 @@ export async function lookAt(
   const ask = (text: string, values: readonly unknown[] = []) =>
     queryWithDeadline(client, text, values, deadlineMs);
   // One snapshot: between row and tables a change could be seen in the one and not in the others.
-  await ask('begin isolation level repeatable read, read only');
+  await ask('begin isolation level repeatable read, read only; savepoint observed');
   try {
-    return await lookInside(
-      ask,
-      await observe(client, withRegistry, witness, deadlineMs),
-      withRegistry,
-      witness,
-    );
+    const seen = await observe(client, withRegistry, witness, deadlineMs);
+    // Reading the fork point of such a server fails, and aborts the transaction, if this role may not read files.
+    if (isManualPromotion(seen.observation)) await ask('rollback to observed');
+    return await lookInside(ask, seen, withRegistry, witness);
   } finally {
     await ask('rollback').catch(() => undefined);
   }

@@ -177,6 +177,42 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
   });
 
   if (everything)
+    step('a standby that was promoted by hand is named, and never recommended', async () => {
+      const [master, whole, promoted] = await roles();
+      await promoted.worker.stop();
+      await promoted.server.query('select pg_promote()');
+      await promoted.server.query(
+        'set synchronous_commit = local; create table own as select generate_series(1, 100000)',
+      );
+      await three.untilWriting();
+      const forecast = await forecastOn(master);
+      assert.equal(forecast.would_promote, null);
+      assert.match(forecast.way_out ?? '', new RegExp(`^start the worker of ${promoted.name} `));
+      const lacks = new RegExp(`${promoted.name} may lack acknowledged commits: .* is on .*${whole.name}`);
+      assert.match(forecast.warnings.join('\n'), lacks);
+      assert.match((await findingsOn(master)).find(({ topic }) => topic === 'history')?.text ?? '', lacks);
+      const since = performance.now();
+      master.worker.killNow();
+      master.server.kill();
+      // No election can end while this worker is stopped, so the commands see the same state throughout.
+      await whole.worker.kill();
+      promoted.worker.start();
+      const failover = (option: string) =>
+        pgkeeper(['failover', promoted.name, option, '-d', whole.server.conninfo()]);
+      const told = await until('its worker runs', async () => {
+        const { code, err } = await failover('--dry-run');
+        return code === 0 && err;
+      });
+      assert.match(told.replace(/\s+/g, ' '), lacks);
+      failed(await failover('--yes'), 4, /could lose acknowledged commits/);
+      whole.worker.start();
+      master.worker.start();
+      await three.untilWriting();
+      await three.assertNothingLost(await three.master());
+      three.assertNoOverlap(since);
+    });
+
+  if (everything)
     stepWithoutSuperuser(
       "a superuser's query that blocks replay is named before and after the crash",
       async () => {

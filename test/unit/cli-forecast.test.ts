@@ -263,3 +263,33 @@ test('a short delay, or one with nothing left to replay after the crash, is a wa
     assert.match(forecast.warnings.join(), /n3 has recovery_min_apply_delay/);
   }
 });
+
+/** Promoted by hand before the end of n2's WAL, and written to since. */
+const promotedByHand = {
+  timeline: 3,
+  forkedAt: parseLsn('0/4000000'),
+  received: parseLsn('0/9000000'),
+  replayed: parseLsn('0/9000000'),
+};
+
+test('a node that was promoted by hand is not recommended, and failover to it warns and needs acceptance', () => {
+  const cluster = clusterOf({ n1: { failure: gone }, n3: { observation: promotedByHand } });
+  const lacks = /n3 may lack acknowledged commits: .* at 0\/4000000, and the WAL after that is on n2/;
+  assert.equal(forecastOf(cluster).would_promote, 'n2');
+  assert.match(textOf(forecastOf(cluster)), lacks);
+  const [, whole, forked] = cluster.nodes.map((node) => outlookOf(cluster, node));
+  assert.deepEqual([whole?.lacks_commits, whole?.needs_acceptance], [null, false]);
+  assert.match(forked?.lacks_commits ?? '', lacks);
+  assert.equal(forked?.needs_acceptance, true);
+});
+
+test('a restored node counts for nothing, and advice that names a doubtful node says so', () => {
+  const n1 = { failure: gone };
+  const restored = { observation: { diverged: true } };
+  assert.equal(forecastOf(clusterOf({ n1, n3: restored })).would_promote, null);
+  const { forkedAt: _, ...unknownFork } = promotedByHand;
+  const alone = forecastOf(clusterOf({ n1, n2: n1, n3: { observation: unknownFork } }));
+  assert.match(alone.way_out ?? '', /pgkeeper failover n3 .*n3 may lack acknowledged commits/);
+  const n2 = { observation: { ...promotedByHand, priority: 0 } };
+  assert.match(forecastOf(clusterOf({ n1, n2, n3: never })).way_out ?? '', /pgkeeper failover n3 /);
+});

@@ -1,14 +1,15 @@
 /** Whether an election now would succeed. Pure. */
 import type { ClusterLook } from '../cluster-look.js';
 import { type Forecast, forecastOf } from '../forecast.js';
+import { missingCommitsText } from '../missing-commits.js';
 import type { Obstacle } from '../obstacles.js';
 import { about, type Finding } from './finding.js';
 
 /** Nothing good is promised of a node about which something bad was found before. */
 export function forecastFindings(cluster: ClusterLook, found: readonly Finding[]): readonly Finding[] {
   const forecast = forecastOf(cluster);
-  const obstacles = obstacleFindings(forecast);
-  return [...obstacles, ...verdictFindings(forecast, [...found, ...obstacles])];
+  const own = [...obstacleFindings(forecast), ...missingCommitFindings(cluster)];
+  return [...own, ...verdictFindings(forecast, [...found, ...own])];
 }
 
 const topics: Readonly<Record<Obstacle['cause'], string>> = {
@@ -16,6 +17,7 @@ const topics: Readonly<Record<Obstacle['cause'], string>> = {
   'recovery-conflict': 'replay',
   'replay-paused': 'replay',
   'vote-lock': 'votes',
+  'other-history': 'state',
 };
 
 /** check-standby.ts reports paused replay, also of a server that is not registered. */
@@ -25,6 +27,14 @@ function obstacleFindings({ obstacles }: Forecast): readonly Finding[] {
     .map(({ blocks, node, cause, text, mend }) =>
       about(blocks || cause === 'vote-lock' ? 'problem' : 'warning', node, topics[cause], text, mend),
     );
+}
+
+function missingCommitFindings(cluster: ClusterLook): readonly Finding[] {
+  return cluster.nodes.flatMap(({ voter: { name, kind } }) => {
+    const text = kind === 'node' ? missingCommitsText(cluster, name) : null;
+    const mend = `do not fail over to ${name}; its worker rewinds or copies it from the master`;
+    return text === null ? [] : [about('problem', name, 'history', text, mend)];
+  });
 }
 
 function verdictFindings(forecast: Forecast, found: readonly Finding[]): readonly Finding[] {
