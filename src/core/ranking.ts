@@ -16,6 +16,8 @@ export interface Candidate extends LogEnd {
   readonly handedOver: boolean;
   readonly formerMaster: boolean;
   readonly inSyncSet: boolean;
+  /** Its replay is delayed, paused or blocked. It would keep the votes until it gives up waiting for that. */
+  readonly heldUp: boolean;
   readonly priority: number;
 }
 
@@ -106,6 +108,7 @@ export function candidateOf(voter: Voter, obs: Observation, registry: Registry):
     handedOver: isHandedTo(registry, voter.name),
     formerMaster: isLastMaster && obs.registry?.epoch === registry.epoch,
     inSyncSet: registry.syncWished === 0 || registry.syncMembers.includes(voter.name),
+    heldUp: obs.replayHeldUp,
     ...(fork ?? logEndOf(obs)),
     priority: priorityOf(registry, voter.name, obs.priority),
   };
@@ -276,7 +279,7 @@ export function mustBeRemade(obs: Observation, target: Observation): boolean {
   return obs.inRecovery && (obs.fenced || (isSettled(obs) && isOtherHistory(obs, target)));
 }
 
-/** Best first: a promotion that was cut off, the one that was handed over to, former master with its data, members of R, received WAL, priority, next master, seqno. */
+/** Best first: a promotion that was cut off, the one that was handed over to, former master with its data, members of R, replay that is not held up, received WAL, priority, next master, seqno. */
 export function rank(candidates: readonly Candidate[], preferred: string | null): readonly Candidate[] {
   return [...candidates].sort(
     (a, b) =>
@@ -284,6 +287,7 @@ export function rank(candidates: readonly Candidate[], preferred: string | null)
       Number(b.handedOver) - Number(a.handedOver) ||
       Number(b.formerMaster) - Number(a.formerMaster) ||
       Number(b.inSyncSet) - Number(a.inSyncSet) ||
+      Number(a.heldUp) - Number(b.heldUp) ||
       compareWal(b, a) ||
       b.priority - a.priority ||
       Number(b.name === preferred) - Number(a.name === preferred) ||
