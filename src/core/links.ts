@@ -195,7 +195,9 @@ function lost(
   link.session = 'none';
   link.busy = null;
   link.vote = null;
-  link.failure = event.failure;
+  // PostgreSQL tells the two apart only in its message, which may be in any language.
+  const isShuttingDown = event.failure === 'starting-up' && isStopping(before);
+  link.failure = isShuttingDown ? 'shutting-down' : event.failure;
   link.detail = event.detail;
   link.failedAt = k.now;
   if (wasOpen) {

@@ -27,8 +27,6 @@ export function ingestWalProgress(k: Keeper, { voter, answer }: Arrived): void {
 export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle }: Stall): void {
   const boundMs = failoverTimeMs(k.settings);
   const walMoves = k.walProgress !== null && k.now - k.walProgress.at < boundMs;
-  const { role } = k;
-  if (role.kind === 'down' && role.server !== 'unknown') return;
   if (forMs < boundMs || (walMoves && !deviceIdle)) return;
   const whyNot = whyNotReplaced(k);
   if (whyNot !== null && k.now < k.diskStallLoggedAt + logEveryMs) return;
@@ -40,7 +38,9 @@ export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle
 
 /** Null = the server is to be stopped. Without a successor it keeps running, because it still serves reads. */
 function whyNotReplaced(k: Keeper): string | null {
-  const { registry } = k;
+  const { registry, role } = k;
+  if (role.kind === 'down' && role.server !== 'unknown')
+    return 'the server stays down until the disk answers';
   if (registry === null || !isRunningMaster(k, registry))
     return 'this node cannot store WAL until the disk answers';
   if (isLeftAlone(k)) return 'the cluster is paused, so this master is not replaced';
