@@ -90,7 +90,7 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
       assert.equal(check.code, 0, check.out);
       const own = master.server.conninfo();
       const refused = await pgkeeper(['add-witness', 'w', own, '-d', own]);
-      assert.equal(refused.code, 1);
+      assert.equal(refused.code, version === '0.1.0' ? 1 : 4);
       // Witnesses came with 0.2.0. Its objects take the call and refuse only the server.
       assert.match(refused.err, version === '0.1.0' ? /older than this program/ : /member of this cluster/);
     });
