@@ -70,7 +70,7 @@ describe('what operators do behind the back of pgkeeper', { concurrency: false }
       await until(`the worker of ${node.name} runs`, () =>
         reasonsOf(node, wall).includes('standby-connected'),
       );
-    await old.server.start();
+    await startKilled(old.server);
     old.worker.start();
 
     await until('the old master notices', () => reasonsOf(old, wall).includes('master-behind'));
