@@ -154,6 +154,9 @@ export async function endAllProcesses(dataDirectory: string, boundMs: number): P
     const left = serverProcesses(dataDirectory);
     if (left.length === 0) return true;
     if (performance.now() > until) return false;
+    // Stopped first, so that none reacts to the death of another. It would log that, and with the log on a
+    // frozen disk it would hang there and keep its connection open.
+    for (const { pid } of left) kill(pid, 'SIGSTOP');
     for (const { pid } of left) kill(pid, 'SIGKILL');
     await delay(2);
   }
