@@ -19,7 +19,7 @@ declare
 begin
   execute format('select %s.dblink_send_query($1, $2)', dblink) using link, case when query like 'SHOW %' then query else format(
     'set transaction isolation level read committed; set local statement_timeout = %s; set local lock_timeout = 0;'
-    ' set local search_path = pg_catalog, pg_temp; set local exit_on_error = off; set local jit = off;'
+    ' set local role none; set local search_path = pg_catalog, pg_temp; set local exit_on_error = off; set local jit = off;'
     ' select case when current_setting(''transaction_timeout'', true) <> ''0'' then set_config(''transaction_timeout'', ''0'', true) end; %s',
     least(left_ms + 1000, 2147483647), query) end;
   -- One result for each statement. The connection takes no other query until an empty result has been read.
