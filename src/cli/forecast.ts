@@ -136,9 +136,7 @@ export function forecastOf(cluster: ClusterLook): Forecast {
       others.flatMap(({ voter }) => (voter.kind === 'node' && missingCommitsText(cluster, voter.name)) || []),
       heldCommitsOf(cluster).map(({ text, mend }) => `${text}; ${mend}`),
       obstacles.filter(({ blocks }) => !blocks).map(obstacleText),
-      blocked.length === 0
-        ? cleared.active.flatMap(({ name }) => vainCandidacyText(name, lasting) ?? [])
-        : [],
+      blocked.length === 0 ? (vainCandidacyText(cleared.active[0]?.name, lasting) ?? []) : [],
       (!masterAlive && blocked.length === 0 && found.length === 0 && heldUpText(cluster, first)) || [],
       strangerText(cluster) ?? [],
       twoNodesText(cluster) ?? [],
@@ -205,8 +203,8 @@ function isNeeded(registry: Registry, node: string, election: Election, cleared:
   );
 }
 
-/** The workers rank a node whose replay is held up like any other. It gives up after catchUpBoundMs. */
-function vainCandidacyText(name: string, lasting: readonly Obstacle[]): string | null {
+/** `name` ranks first. If its replay is held up, it keeps the votes until catchUpBoundMs (freeze.ts). */
+function vainCandidacyText(name: string | undefined, lasting: readonly Obstacle[]): string | null {
   if (!lasting.some((one) => one.node === name && isOfReplay(one))) return null;
   return `${name} may stand for election first, which adds about 10 s to the outage; pgkeeper priority ${name} 0 prevents that`;
 }
@@ -243,6 +241,7 @@ function preferredOf(registry: Registry): string | null {
 function advantage(a: Candidate, b: Candidate, registry: Registry): string {
   if (a.formerMaster !== b.formerMaster) return `${a.name} was the last master and has its data`;
   if (a.inSyncSet !== b.inSyncSet) return `${a.name} is a member of the synchronous set, ${b.name} is not`;
+  if (a.heldUp !== b.heldUp) return `replay is held up on ${b.name}, and not on ${a.name}`;
   if (a.timeline !== b.timeline) return `${a.name} is on timeline ${a.timeline}, ${b.name} on ${b.timeline}`;
   const order = compareWal(a, b);
   if (order !== 0)

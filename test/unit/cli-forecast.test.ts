@@ -293,3 +293,9 @@ test('a restored node counts for nothing, and advice that names a doubtful node 
   const n2 = { observation: { ...promotedByHand, priority: 0 } };
   assert.match(forecastOf(clusterOf({ n1, n2, n3: never })).way_out ?? '', /pgkeeper failover n3 /);
 });
+
+test('a standby whose replay is held up goes after the others, and that is the reason given', () => {
+  const forecast = forecastOf(clusterOf({ n2: { observation: { replayHeldUp: true, replayPaused: true } } }));
+  assert.equal(forecast.would_promote, 'n3');
+  assert.match(forecast.why, /replay is held up on n2/);
+});

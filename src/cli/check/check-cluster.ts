@@ -13,8 +13,6 @@ import { syncFindings } from './check-sync.js';
 import { traceFindings } from './check-traces.js';
 import { about, type Finding } from './finding.js';
 
-export { limits } from './check-limits.js';
-
 export function findingsOfCluster(
   cluster: ClusterLook,
   facts: readonly ServerFacts[],
