@@ -27,7 +27,8 @@ export function say(line: string): void {
 
 /** Into a pipe is written as fast as its reader takes it: what is left when the process exits is lost. A reader that has gone is no wait. */
 export async function untilRead(): Promise<void> {
-  const streams = [process.stdout, process.stderr];
+  // Even an empty write blocks on a frozen file system.
+  const streams = [process.stdout, process.stderr].filter((stream) => stream.writableLength > 0);
   await Promise.all(streams.map((stream) => new Promise((resolve) => stream.write('', resolve))));
 }
 

@@ -73,7 +73,9 @@ export class Authentication {
     if (!permittedMethods(required).includes(method))
       throw new ConnectionError('auth', `require_auth=${required} is not met: the server ${asked}`);
     if (this.#keywords.get('channel_binding') !== 'require' || (isEncrypted && offersBinding)) return;
-    const reason = isEncrypted ? `the server ${asked} without channel binding` : 'the connection has no TLS';
+    const reason = isEncrypted
+      ? `the server ${asked}, and offers no channel binding`
+      : 'the connection has no TLS';
     throw new ConnectionError(
       'auth',
       `channel_binding=require is not met: ${reason}; it needs TLS and scram-sha-256 in pg_hba.conf`,

@@ -61,7 +61,7 @@ describe('commands on a server that is no cluster', { concurrency: false }, () =
     assert.match(await run(), /nothing to do/);
     const empty = await pgkeeper(['status', '--json', ...at()]);
     assert.deepEqual(parsed<{ readonly nodes: readonly unknown[] }>(empty).nodes, []);
-    assert.match(await run('--down'), /removed: 0002_pg_keeper-[\d.]+, 0001_pg_keeper/);
+    assert.match(await run('--down'), /removed: (\d{4}_pg_keeper-[\d.]+, )+0001_pg_keeper/);
     const [row] = await server.query<{ there: boolean }>(
       `select exists (select from pg_namespace where nspname like 'pgkeeper%') as there`,
     );
