@@ -82,10 +82,14 @@ function hasCrashEvidence(k: Keeper, link: Link): boolean {
     k.seenMasterEpoch === k.registry?.epoch &&
     votersOf(k).length !== 2 &&
     link.session !== 'open' &&
-    link.cut === 'cut' &&
-    link.failure === 'refused' &&
-    link.cutAt >= link.lastAlive
+    ((link.cut === 'cut' && link.failure === 'refused' && link.cutAt >= link.lastAlive) ||
+      hangsFenced(k, link))
   );
+}
+
+/** A killed process that waits for a frozen disk keeps its sockets, so sessions time out. Its worker says that it is dead. */
+function hangsFenced(k: Keeper, link: Link): boolean {
+  return (link.cut === 'timeout' || link.failure === 'timeout') && isSaidToBeFenced(k, link);
 }
 
 /** What others would say of a master that is seen to be a standby is no news. */
