@@ -1,5 +1,5 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
-import { isWorkerSql } from '../postgres/observation.js';
+import { isWorkerSessionSql } from '../postgres/worker-role.js';
 
 export interface ForeignSession {
   readonly pid: number;
@@ -26,9 +26,6 @@ export interface ObstacleFacts {
   /** Sessions, other than a worker's, that hold or await the vote lock, in any database. */
   readonly voteLockSessions: readonly ForeignSession[];
 }
-
-/** Of pg_stat_activity a. Any role can choose a worker's application_name, so the role is tested too. */
-export const isWorkerSessionSql = `(a.application_name ~ '^pgkw? ' and ${isWorkerSql})`;
 
 /** Of pg_locks l. `key`: the SQL of the cluster's system identifier on a witness, of null on a node. */
 export const isVoteLockSql = (key: string): string => `(l.locktype = 'advisory' and l.objsubid = 1

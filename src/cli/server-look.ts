@@ -5,7 +5,6 @@ import { isManualPromotion } from '../core/ranking.js';
 import type { Observation } from '../core/types.js';
 import { queryWithDeadline } from '../postgres/connect.js';
 import { observeBy } from '../postgres/look.js';
-import { isWorkerSql } from '../postgres/observation.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -16,9 +15,10 @@ import {
   witnessTableSql,
   witnessValues,
 } from '../postgres/witness.js';
+import { isWorkerSessionSql, isWorkerSql } from '../postgres/worker-role.js';
 import { type ShownSettings, shownNameSql, shownSettingsOf } from '../postgres/worker-settings.js';
 import { definitions } from '../settings/settings.js';
-import { isVoteLockSql, isWorkerSessionSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
+import { isVoteLockSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
 
 /** A worker as its sessions on a server show it. */
 export interface WorkerSession {

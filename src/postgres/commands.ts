@@ -17,6 +17,7 @@ import { CommandError, noRight, type SessionContext } from './session-context.js
 import { release, renew, tryVote } from './votes.js';
 import { waitFor } from './waiting.js';
 import { keepOnWitness } from './witness.js';
+import { isWorkerSessionSql } from './worker-role.js';
 import { writeEpoch } from './write-epoch.js';
 
 const done: Answer = { kind: 'done' };
@@ -173,12 +174,12 @@ const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
  * ended by a superuser alone. On a standby an idle session holds up no replay, and survives the promotion.
  */
 async function endSessions(session: SessionContext): Promise<void> {
-  await session.client.query(`with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity
-    where backend_type = 'client backend' and pid <> pg_backend_pid() and application_name !~ '^pgkw? '
+  await session.client.query(`with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity a
+    where backend_type = 'client backend' and pid <> pg_backend_pid() and not ${isWorkerSessionSql}
       and (state is distinct from 'idle' or not pg_is_in_recovery())
       and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = usesysid
         and (me.rolsuper or not theirs.rolsuper))
-      and not exists (select from pg_locks l where l.pid = pg_stat_activity.pid and (${isWord} or ${isResume}))`);
+      and not exists (select from pg_locks l where l.pid = a.pid and (${isWord} or ${isResume}))`);
 }
 
 async function resumeReplay(session: SessionContext): Promise<Answer> {

@@ -1,9 +1,9 @@
 /** Notices on the wire (core/votes/notice.ts): the look for them by which a vote is renewed, and the end of sessions that keep one too long. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Heed } from '../core/effects.js';
-import { isWorkerSql } from './observation.js';
 import type { SessionContext } from './session-context.js';
 import { checkPid, wordKeys } from './votes.js';
+import { isWorkerSql } from './worker-role.js';
 
 /** Anybody can take any advisory lock: only those of workers count. That of a prepared transaction has no pid, and null asks for every session. */
 const giversSql = `from pg_locks l, pg_stat_get_activity(l.pid) a

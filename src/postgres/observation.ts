@@ -14,6 +14,7 @@ import { cutMark } from '../core/worker-names.js';
 import { activitySql } from './activity.js';
 import { wholeConninfo } from './node-address.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
+import { isWorkerSql } from './worker-role.js';
 import { shownNameSql, shownSettingsOf } from './worker-settings.js';
 
 /** In pg_replication_slots: its WAL was removed. */
@@ -24,9 +25,6 @@ export const usableSlot = `slot_type = 'physical' and not temporary and not ${lo
 
 /** The interval an election sets so that no startup process sleeps; seen again, it is the mark of our override. */
 export const shortRetryInterval = '11ms';
-
-/** Of pg_stat_activity a. Whoever may connect can go by a worker's name, and take its locks: a worker has pg_monitor, too. */
-export const isWorkerSql = `(pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member'))`;
 
 /**
  * Workers with a session here, by a pattern whose group is the name; a name that fills application_name may be cut, and is marked.
