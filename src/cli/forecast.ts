@@ -4,10 +4,11 @@
  */
 
 import { formatDuration } from '../core/duration.js';
+import { showsLostWal } from '../core/election/lost-wal.js';
 import { formatLsn } from '../core/lsn.js';
 import { pauseOf } from '../core/plan.js';
 import { type Candidate, candidateOf, compareWal, objectionTo, rank, restriction } from '../core/ranking.js';
-import type { Registry } from '../core/types.js';
+import type { Observation, Registry } from '../core/types.js';
 import { neededOf } from '../core/votes/lease.js';
 import type { Settings } from '../settings/settings.js';
 import { awaitedOf, awaitedText } from './awaited.js';
@@ -149,6 +150,12 @@ interface Election extends Pick<Forecast, 'votes' | 'commits'> {
   readonly active: readonly Candidate[];
 }
 
+/** False for a former master that was restored from a backup. */
+function isWhole(former: Observation, nodes: readonly NodeLook[]): boolean {
+  const others = nodes.flatMap((node) => answered(node)?.observation ?? []);
+  return former.diverged !== true && !others.some((other) => showsLostWal(former, other));
+}
+
 /** An election in which only `nodes` take part. */
 function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Election {
   const { registry } = cluster;
@@ -163,7 +170,7 @@ function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Electi
   const verdict = restriction(
     registry,
     nodesHere,
-    former?.registry?.epoch === registry.epoch && former.readToEnd && former.diverged !== true,
+    former?.registry?.epoch === registry.epoch && former.readToEnd && isWhole(former, nodes),
   );
   return {
     active,

@@ -85,6 +85,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     isLossOutdated: false,
     walProgress: null,
     diskStallLoggedAt: Number.NEGATIVE_INFINITY,
+    masterLostWalIn: null,
     fencingRuns: false,
     forced: null,
   };

@@ -266,6 +266,8 @@ export interface Keeper {
   /** The local server's WAL position, and when it was first seen there. */
   walProgress: { readonly position: Lsn; readonly at: number } | null;
   diskStallLoggedAt: number;
+  /** The epoch whose master was seen to lack WAL of its own (election/lost-wal.ts). */
+  masterLostWalIn: number | null;
   /** fencing_command is under way, for this election or one before. */
   fencingRuns: boolean;
   /** The registry without voters whose loss an operator accepted, for one election; null = none under way. */

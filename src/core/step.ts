@@ -4,6 +4,7 @@
  */
 
 import { decideElection, ingestElection } from './election/election.js';
+import { trackLostWal } from './election/lost-wal.js';
 import { forgetForced, ingestWord, outdateLossByHearing } from './election/operator-word.js';
 import type { KeeperEvent } from './events.js';
 import { notePools, watchPools } from './handover/pools.js';
@@ -89,6 +90,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestVote(k, turn, arrived);
     ingestOwnRow(k, arrived);
     ingestWalProgress(k, arrived);
+    trackLostWal(k);
     ingestReport(k, arrived);
     ingestWord(k, arrived);
     ingestHearing(k, arrived);

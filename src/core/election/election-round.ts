@@ -199,6 +199,7 @@ export function formerMasterIsHere(
   here: ReadonlySet<string>,
 ): boolean {
   if (registry.master === null || !here.has(registry.master)) return false;
+  if (k.masterLostWalIn === registry.epoch) return false;
   const obs = linkOf(k, registry.master)?.obs;
   const isSelf = registry.master === k.settings.name;
   if (!obs || obs.registry?.epoch !== registry.epoch) return false;

@@ -3,7 +3,7 @@
  * its standbys have filled already. It lacks acknowledged commits, and a standby that streams from it is corrupted.
  * Both sides compare WAL positions once for each start of the master's server.
  */
-import { linkOf, observe, ownLink, votersOf } from '../links.js';
+import { observe, ownLink } from '../links.js';
 import { formatLsn } from '../lsn.js';
 import { retire } from '../own-server/own-server.js';
 import { hasOwnWal } from '../own-wal.js';
@@ -20,19 +20,36 @@ export function fenceIfRestored(k: Keeper, turn: Turn): void {
   const ours = own.obs;
   if (role.kind !== 'master' && !(role.kind === 'electing' && role.cause === 'claim')) return;
   if (ours === null || ours.inRecovery || !isCurrent(own)) return;
-  for (const { kind, name } of votersOf(k)) {
-    const link = linkOf(k, name);
-    if (kind !== 'node' || link === undefined || link === own || link.comparedWithStart === ours.startedAt)
-      continue;
-    if (link.obs === null || !isCurrent(link)) continue;
-    if (
-      !knowsLaterPromotion(link.obs, ours, k.settings.name) &&
-      compare(k, turn, own, link, link) !== 'behind'
-    )
-      continue;
-    note(k, turn, 'master-behind', { peer: name, theirs: positionOf(link.obs), ours: positionOf(ours) });
+  for (const link of k.links.values()) {
+    const { obs } = link;
+    if (link === own || link.witness !== null || link.comparedWithStart === ours.startedAt) continue;
+    if (obs === null || !isCurrent(link)) continue;
+    const isRestored =
+      knowsLaterPromotion(obs, ours, k.settings.name) ||
+      (compare(k, turn, own, link, link) === 'behind' && isBelieved(k, link, ours));
+    if (!isRestored) continue;
+    note(k, turn, 'master-behind', { peer: link.voter, theirs: positionOf(obs), ours: positionOf(ours) });
     return retire(k, turn, true);
   }
+}
+
+/**
+ * A standby that once ran without standby.signal is ahead as well, and there the master is right. So a standby is
+ * believed if commits wait for it, which that one stays for T only, or if every other standby that answers agrees.
+ */
+function isBelieved(k: Keeper, ahead: Link, ours: Observation): boolean {
+  const { registry } = k;
+  if (registry !== null && registry.syncNeeded > 0 && registry.syncMembers.includes(ahead.voter)) return true;
+  const others = [...k.links.values()].filter(
+    (link) => link !== k.own && link !== ahead && link.witness === null,
+  );
+  if (others.some((link) => link.comparedWithStart === ours.startedAt)) {
+    ahead.comparedWithStart = ours.startedAt;
+    return false;
+  }
+  return others.every(
+    (link) => link.session === 'none' || (link.obs !== null && isAheadOnSameTimeline(link.obs, ours)),
+  );
 }
 
 /**

@@ -1,4 +1,6 @@
 /** All hosts go down, and the master comes back with the data of an earlier backup (I31). */
+import { fileBytes } from '../replication.js';
+import { restartWorker } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import type { Commit } from './streams.js';
@@ -56,6 +58,61 @@ export const restoredMasters: readonly Scenario[] = [
       rule: 'a standby that is ahead of its master stops streaming from it',
       replacements: one('core/roles/standby.js', 'avoidRestoredMaster(k, turn, role, master)', 'false'),
       shows: /decides master-behind-seen|^S\d/,
+    },
+  },
+  {
+    name: 'I31 the master is restored as a standby, and the only node with the last commit is away',
+    why: 'the former master would stand in for that member of R',
+    setting,
+    play(stage) {
+      const { server } = stage.host('n1');
+      const backup = server.end;
+      stage.writeThrough('n1');
+      stage.run(100);
+      stage.stallStream('n2');
+      const commit = stage.writeThrough('n1');
+      stage.powerOff('n1', 'n2', 'n3');
+      server.end = backup;
+      server.standbySignal = true;
+      stage.bootServerFirst('n1');
+      stage.bootServerFirst('n2');
+      stage.neverMaster(['n1', 'n2'], 60_000);
+      stage.bootServerFirst('n3');
+      stage.expect('the master has the commit', stage.has(stage.untilAnyMaster(['n1', 'n2', 'n3']), commit));
+    },
+    without: {
+      rule: 'a former master that was seen to lack its own WAL stands in for nobody',
+      replacements: one('core/step.js', 'trackLostWal(k);', ''),
+      shows: /^S2|becomes master/,
+    },
+  },
+  {
+    name: 'I31 sync is off, a standby has WAL of its own, and the worker of the master restarts',
+    why: 'that standby is ahead on the same timeline, with the same cluster state',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const host = stage.host('n3');
+      const { server } = host;
+      host.killWorker();
+      server.stop(() => undefined);
+      stage.until('n3 is down', () => server.life === 'down');
+      server.branch = stage.cluster.newBranch(server.branch.tli, server.branch, server.end, 'n3');
+      server.append(2 * fileBytes);
+      server.recovery.hasOwnWal = true;
+      server.start();
+      host.startWorker();
+      stage.run(20_000);
+      restartWorker(stage);
+      stage.run(20_000);
+      stage.expectNotDecided('master-behind');
+      // A newer cluster state shows n3 to be of another history, so it is copied.
+      stage.wishNames('ANY 1 (n1, n2)');
+      stage.untilDecided('n3', 'rejoined');
+    },
+    without: {
+      rule: 'a standby that commits do not wait for is not believed against another one',
+      replacements: one('core/roles/restored-master.js', ' && isBelieved(k, link, ours)', ''),
+      shows: /master-behind|^S\d/,
     },
   },
 ];

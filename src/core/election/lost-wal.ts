@@ -1,0 +1,27 @@
+/**
+ * The former master stands in for every member of R, because it has all that it acknowledged (I11). That is false
+ * if it came back as a standby from a backup. It shows only until it has caught up, so it is remembered for the epoch.
+ */
+import { masterLink, seenSince } from '../links.js';
+import { hasOwnWal } from '../own-wal.js';
+import { isRowless } from '../ranking.js';
+import type { Keeper } from '../state.js';
+import type { Observation } from '../types.js';
+
+/** `standby` has replayed WAL of `former` that `former` lacks, though it has read all that is on its disk. */
+export function showsLostWal(former: Observation, standby: Observation): boolean {
+  if (!former.inRecovery || !former.waitsForWal || former.walReceiver !== null || isRowless(former))
+    return false;
+  if (standby.replayed <= former.received || standby.timeline !== former.timeline) return false;
+  const isSameHistory =
+    standby.registry !== null && standby.registry.promotionId === former.registry?.promotionId;
+  return standby.inRecovery && isSameHistory && !hasOwnWal(standby, former);
+}
+
+export function trackLostWal(k: Keeper): void {
+  const link = masterLink(k);
+  const former = link?.obs;
+  if (link === undefined || former?.inRecovery !== true || !seenSince(link, link.openedAt)) return;
+  for (const { obs } of k.links.values())
+    if (obs !== null && showsLostWal(former, obs)) k.masterLostWalIn = k.registry?.epoch ?? null;
+}
