@@ -20,6 +20,7 @@ const stopBoundMs = 30_000;
 export const copyReasons = {
   'copy-other-history': 'the same timeline number on another history',
   'copy-missing-wal': 'the master has removed the WAL that was needed',
+  'other-wal': 'it wrote WAL of its own on the timeline of an earlier master, as after a restore',
   asked: 'asked for',
 } as const;
 
@@ -87,13 +88,18 @@ async function hasSlot(source: string, slot: string): Promise<boolean> {
   }
 }
 
-async function renew(control: ServerControl, request: RejoinRequest): Promise<string> {
-  const { source, copyBecause, mayEmpty } = request;
+async function renew(control: ServerControl, asked: RejoinRequest): Promise<string> {
+  const { source, mayEmpty } = asked;
   const unfinished = control.unfinished();
   if (unfinished !== null) {
     const left = await control.copy(source, mayEmpty);
     return `fresh copy, since a ${unfinished.what} from ${unfinished.source} was broken off${left}`;
   }
+  const request =
+    !asked.sameNumberTwice && (await control.hasOtherWal(source))
+      ? { ...asked, sameNumberTwice: true, copyBecause: asked.copyBecause ?? copyReasons['other-wal'] }
+      : asked;
+  const { copyBecause } = request;
   const notKept = (await setAside(control, request)) + (await archive(control, request));
   if (copyBecause !== null) {
     const left = await control.copy(source, mayEmpty);

@@ -21,6 +21,7 @@ import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { setLostWalAside } from './copy/lost-wal.js';
+import { hasOtherWal } from './copy/other-wal.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
@@ -75,6 +76,8 @@ export interface ServerControl {
   start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
   stopCleanly(deadlineMs: number): Promise<CleanStop>;
   stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void>;
+  /** It has other WAL than the source before their fork, which no rewind removes. */
+  hasOtherWal(source: string): Promise<boolean>;
   rewind(source: string): Promise<RewindOutcome>;
   /** Throws why no copy can be made, while the server may still run. `mayEmpty`: the old data may go before the copy is there. */
   prepareCopy(source: string, mayEmpty: boolean): Promise<void>;
@@ -290,6 +293,10 @@ class LocalServerControl implements ServerControl {
         `where PostgreSQL's programs are is not known: ${this.#data} has no postmaster.opts; set --bin-directory`,
       );
     }
+  }
+
+  hasOtherWal(source: string): Promise<boolean> {
+    return hasOtherWal(this.#data, source);
   }
 
   rewind(source: string): Promise<RewindOutcome> {

@@ -43,24 +43,35 @@ describe('what operators do behind the back of pgkeeper', { concurrency: false }
     await until('more rows are acknowledged', () => three.writer.acknowledged.length >= count);
   }
 
-  step('a master that is restored from a backup fences itself, and no row is lost', async () => {
-    const [old, ...standbys] = await settled();
+  /** Backs the master up, writes on, and calls `lose`. Then puts the backup in the place of its data. */
+  async function restore(old: TestNode, lose: () => Promise<void>): Promise<void> {
     const { dataDirectory, folder } = old.server;
     const backup = join(folder, 'backup');
-    await copyFrom({
-      source: old.server.conninfo(),
-      dataDirectory: backup,
-      binDirectory: installation.binDirectory,
-    });
+    const { binDirectory } = installation;
+    await copyFrom({ source: old.server.conninfo(), dataDirectory: backup, binDirectory });
     await untilMoreAcknowledged(100);
-    for (const { worker } of standbys) worker.killNow();
-    await losePower(old);
-    for (const { server } of standbys) server.kill();
-    await until('all servers are gone', () => three.cluster.nodes.every(({ server }) => !server.isRunning()));
+    await lose();
+    await until('its server is gone', () => !old.server.isRunning());
     rmSync(dataDirectory, { recursive: true });
     renameSync(backup, dataDirectory);
     rmSync(join(dataDirectory, 'standby.signal'), { force: true });
-    await old.server.writeSettings();
+  }
+
+  async function assertCopied(old: TestNode, next: TestNode, wall: number): Promise<void> {
+    await three.cluster.untilSettled(next.name);
+    await three.assertNothingLost(next);
+    const rejoins = old.worker.decisions(wall).filter(({ reason }) => reason === 'rejoined');
+    assert.match(JSON.stringify(rejoins[0]), /fresh copy/);
+    assert.ok(reasonsOf(old, wall).includes('wal-set-aside'), 'what it wrote after the restore is kept');
+  }
+
+  step('a master that is restored from a backup fences itself, and no row is lost', async () => {
+    const [old, ...standbys] = await settled();
+    await restore(old, async () => {
+      for (const { worker } of standbys) worker.killNow();
+      await losePower(old);
+      for (const { server } of standbys) server.kill();
+    });
     const [since, wall] = [performance.now(), Date.now()];
     for (const { server, worker } of standbys) {
       await startKilled(server);
@@ -74,11 +85,18 @@ describe('what operators do behind the back of pgkeeper', { concurrency: false }
     old.worker.start();
 
     await until('the old master notices', () => reasonsOf(old, wall).includes('master-behind'));
+    await assertCopied(old, await three.untilTakenOver(old, since), wall);
+  });
+
+  step('a master that is restored after a failover is copied afresh', async () => {
+    const [old] = await settled();
+    const [since, wall] = [performance.now(), Date.now()];
+    await restore(old, () => losePower(old));
     const next = await three.untilTakenOver(old, since);
-    await three.cluster.untilSettled(next.name);
-    await three.assertNothingLost(next);
-    const rejoined = old.worker.decisions(wall).find(({ reason }) => reason === 'rejoined');
-    assert.match(JSON.stringify(rejoined), /fresh copy/);
+    await startKilled(old.server);
+    await old.server.query('set synchronous_commit = local; create table after_restore ()');
+    old.worker.start();
+    await assertCopied(old, next, wall);
   });
 
   step('a standby that was promoted by hand is not ahead: the one with every row takes over', async () => {

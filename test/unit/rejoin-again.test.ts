@@ -126,6 +126,7 @@ function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl
     ),
     copy: done('copy', ''),
     setLostWalAside: done('setLostWalAside', null),
+    hasOtherWal: async () => false,
     prepareRejoin: async () => undefined,
     archivePendingWal: async () => undefined,
     followed: () => '',

@@ -67,9 +67,10 @@ interface Begin {
 function lossBegin(own: History, source: History, sameNumberTwice: boolean): Begin | null {
   const parting = partingOf(own, source);
   if (parting === null) return null;
-  if (parting.end !== null) return { timeline: parting.timeline, from: parting.end };
-  if (!sameNumberTwice) return null;
-  return { timeline: own.timeline, from: own.past.at(-1)?.end ?? (0n as Lsn) };
+  // Where two timelines of one number differ is not known.
+  if (sameNumberTwice && parting.timeline === own.timeline)
+    return { timeline: own.timeline, from: own.past.at(-1)?.end ?? (0n as Lsn) };
+  return parting.end === null ? null : { timeline: parting.timeline, from: parting.end };
 }
 
 function timelinesSince(own: History, first: number): readonly { timeline: number; begin: Lsn }[] {
