@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Finding } from '../../src/cli/check/finding.js';
 import { withKeywords } from '../../src/core/conninfo.js';
+import { classifyFailure } from '../../src/postgres/failure.js';
 import { nameThatShows, shownNameSql } from '../../src/postgres/worker-settings.js';
 import { until } from '../../src/testbed/until.js';
 import { BrokenServer } from '../support/broken-servers.js';
@@ -148,6 +149,32 @@ test('with serializable as the default, a write of a worker during add_node does
     await worker.end();
   }
   await servers.refused(() => call(`del_node('n1')`), /^node "n1" is the master and cannot be removed$/);
+});
+
+test('a caller who switches logging off keeps the password out of the log of the second session', async () => {
+  await setDefaults(['default_transaction_isolation = serializable', "log_statement = 'all'"]);
+  await registerBoth();
+  await servers.del('n2');
+  const client = await servers.master.connect(role);
+  try {
+    await client.query(`set log_statement = 'none'`);
+    const { rows } = await client.query(
+      `select pgkeeper.add_node('n2', '${conninfo('n2')} password=SEKRET');`,
+    );
+    assert.deepEqual(rows, [{ add_node: true }]);
+  } finally {
+    await client.end();
+  }
+  assert.match(servers.master.log(), /select pgkeeper\.add_node\('n1'/);
+  assert.doesNotMatch(servers.master.log(), /SEKRET/);
+  await setDefaults(['default_transaction_isolation = serializable']);
+});
+
+test('a full lock table is named as the cause of a failure', async () => {
+  const error = await servers.master
+    .query('select count(pg_advisory_xact_lock(g)) from generate_series(1, 1000000) g')
+    .catch((failure: unknown) => failure);
+  assert.match(classifyFailure(error).message, /lock table is full/);
 });
 
 test('a call in a transaction block is rolled back with it, and a client that asks for read-only gets it', async () => {
