@@ -4,10 +4,10 @@
  */
 import { join } from 'node:path';
 import type { Note } from '../core/reasons.js';
+import { parseInteger } from '../core/setting-values.js';
 import { bytesAt } from './bytes-at.js';
 import { changeConfiguration } from './configuration-change.js';
-import { lastValue } from './configuration-file.js';
-import { readDataDirectory } from './data-directory.js';
+import { configuredSettings } from './start-configuration.js';
 
 /** In the order of ControlFileData (catalog/pg_control.h), with PostgreSQL's defaults. */
 const limits = [
@@ -18,6 +18,8 @@ const limits = [
   ['max_locks_per_transaction', 64],
 ] as const;
 
+export const standbyLimits = limits.map(([name]) => name);
+
 /** Offset of MaxConnections in pg_control, the same in PostgreSQL 14 to 18. Each limit takes 4 bytes. */
 const firstOffset = 180;
 
@@ -26,13 +28,12 @@ const firstOffset = 180;
  * Returns what to log; null = nothing was changed.
  */
 export function raiseLimits(dataDirectory: string): Note | null {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return null;
+  const setting = configuredSettings(dataDirectory);
   const stored = bytesAt(join(dataDirectory, 'global', 'pg_control'), firstOffset, 4 * limits.length);
   const tooLow = limits
     .map(([name, initial], i) => ({
       name,
-      present: Number(lastValue(directory.contents.entries, name) ?? initial),
+      present: parseInteger(setting(name) ?? '') ?? initial,
       needed: stored.readInt32LE(4 * i),
     }))
     .filter(({ present, needed }) => present < needed);
@@ -41,6 +42,12 @@ export function raiseLimits(dataDirectory: string): Note | null {
     join(dataDirectory, 'postgresql.auto.conf'),
     Object.fromEntries(tooLow.map(({ name, needed }) => [name, String(needed)])),
   );
+  const now = configuredSettings(dataDirectory);
+  const stuck = tooLow.find(({ name, needed }) => now(name) !== String(needed));
+  if (stuck !== undefined)
+    throw new Error(
+      `${stuck.name} must be at least ${stuck.needed}, as on the master, but the server's command line sets it to ${stuck.present}; start the server by hand without that option`,
+    );
   const changes = tooLow.map(({ name, present, needed }) => `${name} from ${present} to ${needed}`);
   return { code: 'limits-raised', details: { changes: changes.join(', ') } };
 }

@@ -1,24 +1,16 @@
 /** The limits in which a standby must match its master, now and after pending restarts. Pure. */
 
 import { parseInteger } from '../../core/setting-values.js';
+import { standbyLimits } from '../../process/standby-limits.js';
 import type { ServerFacts } from './check-facts.js';
 import { about, type Finding } from './finding.js';
-
-/** A standby does not start, or stops replaying, with less than its master has. */
-export const limits = [
-  'max_connections',
-  'max_worker_processes',
-  'max_wal_senders',
-  'max_prepared_transactions',
-  'max_locks_per_transaction',
-] as const;
 
 export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find((one) => !one.inRecovery);
   if (master === undefined) return [];
   const found = facts
     .filter((one) => one.inRecovery)
-    .flatMap((standby) => limits.flatMap((name) => limitFinding(name, master, standby) ?? []));
+    .flatMap((standby) => standbyLimits.flatMap((name) => limitFinding(name, master, standby) ?? []));
   return found.length > 0 || facts.length < 2
     ? found
     : [about('ok', null, 'limits', 'every standby has the limits of the master')];

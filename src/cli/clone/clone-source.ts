@@ -4,7 +4,7 @@ import { keywordOf, withKeywords } from '../../core/conninfo.js';
 import { queryWithDeadline, targetOf, withClient } from '../../postgres/connect.js';
 import { classifyFailure } from '../../postgres/failure.js';
 import { sizeOf } from '../../process/copy/copy-source.js';
-import { limits } from '../check/check-limits.js';
+import { standbyLimits } from '../../process/standby-limits.js';
 import { withOwnPassword } from '../connection-options.js';
 import type { CommandFailure } from '../exit-codes.js';
 import { failureText } from '../failure-text.js';
@@ -118,7 +118,7 @@ export async function cloneSource(
   slot: string | null,
   found: Refusals,
 ): Promise<CloneSource> {
-  const { rows } = await queryWithDeadline(client, factsSql, [name, slot, limits], boundMs);
+  const { rows } = await queryWithDeadline(client, factsSql, [name, slot, standbyLimits], boundMs);
   const facts = rows[0] as Facts;
   const mayCopy = refuseRights(facts, found);
   if (name !== null && facts.own_name === name)
