@@ -15,7 +15,10 @@ export const howToSee =
 export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {
   const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], boundMs);
   const { pid } = rows[0] as { readonly pid: number };
-  return serverProcesses(dataDirectory).some((process) => process.pid === pid);
+  if (serverProcesses(dataDirectory).some((process) => process.pid === pid)) return true;
+  // Throws if that process is missing only because the server has been stopped meanwhile.
+  await queryWithDeadline(client, 'select', [], boundMs);
+  return false;
 }
 
 /** For a server that was down when its worker started. True as well where nothing can be said. */
