@@ -16,7 +16,7 @@ export interface Candidate extends LogEnd {
   readonly handedOver: boolean;
   readonly formerMaster: boolean;
   readonly inSyncSet: boolean;
-  /** Its replay is delayed, paused or blocked. It would keep the votes until it gives up waiting for that. */
+  /** Its replay is delayed or blocked, so it would keep the votes in vain. A pause does not count: the election ends it. */
   readonly heldUp: boolean;
   readonly priority: number;
 }
@@ -108,7 +108,7 @@ export function candidateOf(voter: Voter, obs: Observation, registry: Registry):
     handedOver: isHandedTo(registry, voter.name),
     formerMaster: isLastMaster && obs.registry?.epoch === registry.epoch,
     inSyncSet: registry.syncWished === 0 || registry.syncMembers.includes(voter.name),
-    heldUp: obs.replayHeldUp,
+    heldUp: obs.replayHeldUp && !obs.replayPaused,
     ...(fork ?? logEndOf(obs)),
     priority: priorityOf(registry, voter.name, obs.priority),
   };

@@ -20,6 +20,10 @@ function order(n1: Partial<Observation>): readonly string[] {
 test('a standby whose replay is held up goes last, also with more WAL', () => {
   assert.deepEqual(order({ received: parseLsn('0/300') }), ['n1', 'n2']);
   assert.deepEqual(order({ received: parseLsn('0/300'), replayHeldUp: true }), ['n2', 'n1']);
+  assert.deepEqual(order({ received: parseLsn('0/300'), replayHeldUp: true, replayPaused: true }), [
+    'n1',
+    'n2',
+  ]);
 });
 
 test('a standby that was promoted by hand is ranked by its fork', () => {
