@@ -28,7 +28,7 @@ import {
 } from './kept-files.js';
 import { moveOwnFilesAside, moveOwnFilesBack, removeLogs } from './own-files.js';
 import { logPlaces } from './own-logs.js';
-import { unfitness } from './source-fitness.js';
+import { hastenCheckpoint, unfitness } from './source-fitness.js';
 import { whileAnswering } from './source-watch.js';
 import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished } from './unfinished-data.js';
 import { unlockFiles } from './unlock-files.js';
@@ -57,7 +57,10 @@ export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   const { source, dataDirectory, program } = request;
   endOrphanedRewind(dataDirectory);
   if (readUnfinished(dataDirectory) !== null) return { kind: 'failed', reason: 'one was broken off before' };
-  if (await isAncestorOf(dataDirectory, source)) return { kind: 'nothing-to-do' };
+  if (await isAncestorOf(dataDirectory, source)) {
+    await hastenCheckpoint(source);
+    return { kind: 'nothing-to-do' };
+  }
   if (!existsSync(program)) return { kind: 'failed', reason: `${program} does not exist` };
   const unfit = await unfitness(source);
   if (unfit !== null) return { kind: 'failed', reason: unfit };

@@ -34,6 +34,19 @@ export async function unfitness(source: string): Promise<string | null> {
   );
 }
 
+/**
+ * Before version 16, pg_rewind also takes the timeline of its target from the last checkpoint. A new master that fails before
+ * its first one can only be copied afresh. So that checkpoint is asked for even where no rewind needs it now.
+ */
+export async function hastenCheckpoint(source: string): Promise<void> {
+  const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askBoundMs };
+  await withClient(source, options, async (client) => {
+    const ask: Ask = (text) => queryWithDeadline(client, text, [], askBoundMs);
+    const { rows } = await ask(`select where current_setting('server_version_num')::int < 160000`);
+    if (rows.length > 0) await settleTimeline(ask, { boundMs: 0, pauseMs: 0 });
+  }).catch(() => undefined);
+}
+
 type Ask = (text: string) => Promise<Pick<pg.QueryResult, 'rows'>>;
 
 /** Reads one byte of each file outside PostgreSQL's own folders. An empty file may be a pipe, and is not opened. */
