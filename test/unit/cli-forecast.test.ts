@@ -295,7 +295,7 @@ test('a restored node counts for nothing, and advice that names a doubtful node 
 });
 
 test('a standby whose replay is held up goes after the others, and that is the reason given', () => {
-  const forecast = forecastOf(clusterOf({ n2: { observation: { replayHeldUp: true, replayPaused: true } } }));
+  const forecast = forecastOf(clusterOf({ n2: { observation: { replayHeldUp: true } } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /replay is held up on n2/);
 });
