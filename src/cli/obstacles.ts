@@ -1,6 +1,6 @@
 /**
  * Why a server that answers cannot take part in an election, and the statement that resolves it. A standby
- * follows a new master only when its replay needs more WAL (SPEC.md, P8), and a server whose vote lock is
+ * follows a new master only when its replay needs more WAL (P8), and a server whose vote lock is
  * taken has no vote to give. A server on another history follows nobody before it is rewound. Pure.
  */
 import { formatDuration } from '../core/duration.js';

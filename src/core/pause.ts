@@ -1,6 +1,6 @@
 /**
  * A paused cluster: what a worker leaves undone. Nobody is promoted by the row (plan.ts); here is the other half, that a master is not
- * fenced. It may go on without its lease only because no election gets past a pause that is on a majority (SPEC.md, 8 (q)), and
+ * fenced. It may go on without its lease only because no election gets past a pause that is on a majority (decision (q)), and
  * a pause ends by the hand of a master that holds the lease.
  */
 

@@ -175,8 +175,7 @@ export function isRowless(obs: Observation): boolean {
 
 /**
  * A higher timeline number than `target`'s, or a timeline with another promotion behind it than the one of that number in
- * `target`'s history: it can only be copied afresh. PostgreSQL sees numbers alone and would stream into it (protocol
- * section 7).
+ * `target`'s history: it can only be copied afresh. PostgreSQL sees numbers alone and would stream into it.
  */
 export function isOtherHistory(obs: Observation, target: Observation): boolean {
   if (obs.diverged === true) return true;
@@ -299,7 +298,7 @@ export function describeRanking(ranking: readonly Candidate[]): string {
   return ranking.map((c) => `${c.name}@${c.timeline}:${formatLsn(c.received)}`).join(' > ');
 }
 
-/** The question of section 4.6: can an acknowledged commit be missing from what is here? */
+/** The check of I11: can an acknowledged commit be missing from what is here? */
 export interface Restriction {
   /** |R| - k_r + 1; 0 when sync is off. */
   readonly need: number;

@@ -1,5 +1,5 @@
 /**
- * Assumptions of SPEC.md, section 6, that were read in PostgreSQL's source or manual, as experiments on real servers. No code of the workers
+ * Assumptions of docs/internals/postgresql.md that were read in PostgreSQL's source or manual, as experiments on real servers. No code of the workers
  * runs here: a failure means that this version of PostgreSQL behaves differently, and that the rule which rests on it must be looked at.
  */
 import assert from 'node:assert/strict';

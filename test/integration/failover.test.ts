@@ -92,7 +92,7 @@ describe('failover of three servers with synchronous replication', { concurrency
         () => 'broken off',
       );
     const standby = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-    // Far from the end of a WAL file: one that ends within a record that goes on in the next file follows nobody (SPEC.md, known gaps).
+    // Far from the end of a WAL file: one that ends within a record that goes on in the next file follows nobody (docs/internals/gaps.md).
     await until(
       'a standby is in the middle of a record, and of a file',
       async () => {

@@ -187,7 +187,7 @@ export class Checkers implements ServerWatcher {
       last.excused &&= this.#excuses.asyncPause(server);
       last.count += 1;
     } else if (!this.#newReign(server, branch, lsn)) return;
-    // Sync was switched on while its checkpointer was busy (SPEC section 9).
+    // Sync was switched on while its checkpointer was busy (docs/internals/gaps.md).
     if (server.promotedUnheld && server.checkpointerBusySince < this.#syncSince) {
       this.allowedLosses += 1;
       return;

@@ -16,8 +16,8 @@ const searched = 150;
 /** Small delays may save a core without its rule, but not every time. */
 const performances = 40;
 
-test('SPEC.md names every mutation at the invariant it shows to be needed, and no other', () => {
-  const spec = readFileSync(new URL('../../../src/core/SPEC.md', import.meta.url), 'utf8');
+test('testing.md names every mutation at the invariant it shows to be needed, and no other', () => {
+  const spec = readFileSync(new URL('../../../docs/internals/testing.md', import.meta.url), 'utf8');
   const table = spec.split('<!-- tests -->')[1]?.split('<!-- /tests -->')[0] ?? '';
   const cells = [...table.matchAll(/^\| (?:I\d+|\([a-z]\)) \|[^|]*\|([^|]*)\|/gm)].map(
     ([, cell = '']) => cell,

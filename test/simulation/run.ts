@@ -234,7 +234,7 @@ function mendBroken(cluster: Cluster): void {
   const left = voters.filter(({ name }) => replaced.every((witness) => witness.name !== name));
   const noneToSpare = left.length <= Math.floor(voters.length / 2) + 1;
   for (const { server } of cluster.hosts) {
-    // Where every vote is needed nobody may leave for a copy (SPEC section 9): people make it, and writes stop for that time.
+    // Where every vote is needed nobody may leave for a copy (docs/internals/gaps.md): people make it, and writes stop for that time.
     const follows = holds(master.branch, master.end, server.branch, server.end);
     const needsCopy = !follows || server.end < master.recovery.walFrom || server.configuration.fenced;
     if (noneToSpare && server.inRecovery && server.life === 'up' && needsCopy) {

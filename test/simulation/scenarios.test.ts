@@ -27,8 +27,8 @@ test('every schedule of the review is played with its rule and without', () => {
   assert.deepEqual(unplayed, []);
 });
 
-test('SPEC.md has a row for every schedule of the review, with the scenarios there are', () => {
-  const spec = readFileSync(new URL('../../../src/core/SPEC.md', import.meta.url), 'utf8');
+test('testing.md has a row for every schedule of the review, with the scenarios there are', () => {
+  const spec = readFileSync(new URL('../../../docs/internals/testing.md', import.meta.url), 'utf8');
   const table = spec.split('<!-- schedules -->')[1]?.split('<!-- /schedules -->')[0] ?? '';
   const rows = [...table.matchAll(/^\| ([AB]\d+) [^|]*\|[^|]*\|([^|]*)\|/gm)];
   assert.deepEqual(

@@ -22,9 +22,9 @@ export interface ServerWatcher {
 export interface Excuses {
   /** Two nodes without a witness: neither guarantee is kept. */
   readonly noGuarantees: boolean;
-  /** Sync off, and neither the worker nor the guard of that server could act just now (SPEC section 9). */
+  /** Sync off, and neither the worker nor the guard of that server could act just now (docs/internals/gaps.md). */
   asyncPause(server: Server): boolean;
-  /** It follows whom its files name, who has another history by now, and no worker could prevent that (SPEC section 9). */
+  /** It follows whom its files name, who has another history by now, and no worker could prevent that (docs/internals/gaps.md). */
   followsFiles(server: Server): boolean;
 }
 

@@ -117,7 +117,7 @@ export class FailoverCluster {
     return untilAllVote(this.cluster, masterName);
   }
 
-  /** Without sync a crash is followed at once when the sessions of the master's worker are older than T (SPEC.md, I21); else after T. */
+  /** Without sync a crash is followed at once when the sessions of the master's worker are older than T (I21); else after T. */
   async untilFollowedAtOnce(master: TestNode): Promise<void> {
     for (const { name, server } of this.cluster.nodes)
       if (name !== master.name)

@@ -11,7 +11,16 @@ const root = fileURLToPath(new URL('../../../', import.meta.url));
 const pages = readdirSync(join(root, 'docs'))
   .filter((name) => name.endsWith('.md'))
   .map((name) => `docs/${name}`);
-const documents = ['README.md', 'CHANGELOG.md', 'src/core/SPEC.md', ...pages];
+const internals = readdirSync(join(root, 'docs', 'internals')).map((name) => `docs/internals/${name}`);
+const documents = [
+  'README.md',
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+  'src/core/SPEC.md',
+  ...pages,
+  ...internals,
+];
 
 function text(path: string): string {
   return readFileSync(join(root, path), 'utf8');
@@ -68,13 +77,15 @@ test('settings.md lists every setting with its default', () => {
   }
 });
 
-test('SPEC.md has a row of tests for every invariant, and every test it names exists', () => {
-  const spec = text('src/core/SPEC.md');
+test('testing.md has a row of tests for every invariant, and every test it names exists', () => {
+  const spec = text('docs/internals/invariants.md');
   const invariants = [...spec.matchAll(/^- \*\*(I\d+)\*\*/gm)].map(([, name]) => name);
-  const table = part('src/core/SPEC.md', 'tests');
+  const table = part('docs/internals/testing.md', 'tests');
   assert.deepEqual(
-    rowsOf(table).flatMap(([name = '']) => (/^I\d+$/.test(name) ? [name] : [])),
-    invariants,
+    rowsOf(table)
+      .flatMap(([name = '']) => (/^I\d+$/.test(name) ? [name] : []))
+      .sort(),
+    invariants.sort(),
   );
   const folder = join(root, 'test');
   const tests = readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -83,6 +94,14 @@ test('SPEC.md has a row of tests for every invariant, and every test it names ex
     .join('\n');
   for (const [, name = ''] of table.matchAll(/"([^"]+)"/g))
     assert.ok(tests.includes(name), `no test is named "${name}"`);
+});
+
+test('SPEC.md has at most 3,000 words, leads to every page of internals, and names only files that exist', () => {
+  const spec = text('src/core/SPEC.md');
+  assert.ok(spec.split(/\s+/).filter((word) => /\w/.test(word)).length <= 3000);
+  for (const page of internals) assert.ok(spec.includes(`](../../${page})`), page);
+  for (const [, path = ''] of spec.matchAll(/`([a-z/-]+(?:\.ts|\/))`/g))
+    assert.ok(existsSync(join(root, 'src/core', path)), path);
 });
 
 /** As GitHub makes them of headings. */

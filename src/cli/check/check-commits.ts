@@ -30,7 +30,7 @@ function waitFindings(facts: ServerFacts): readonly Finding[] {
   return [finding('problem', facts, topic, text, mend)];
 }
 
-/** SPEC.md, P41. The command itself is not shown: it may hold a secret. */
+/** See P41 in docs/internals/postgresql.md. The command itself is not shown: it may hold a secret. */
 function archiveFindings(facts: ServerFacts): readonly Finding[] {
   if (settingOf(facts, 'restore_command') === '') return [];
   return [

@@ -41,7 +41,7 @@ function strandedFindings(server: ServerFacts): readonly Finding[] {
     );
 }
 
-/** A slot takes one connection at a time; without one, two of the same standby count as two standbys (SPEC.md, P42). */
+/** A slot takes one connection at a time; without one, two of the same standby count as two standbys (P42). */
 function slotlessFindings({ registry }: ClusterLook, server: ServerFacts): readonly Finding[] {
   if (registry.syncWished < 2) return [];
   return [

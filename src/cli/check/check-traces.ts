@@ -1,5 +1,5 @@
 /**
- * Can the workers tell the nodes apart by what a server shows: whom a standby streams from (SPEC.md, I12) and, without synchronous replication, when
+ * Can the workers tell the nodes apart by what a server shows: whom a standby streams from (I12) and, without synchronous replication, when
  * the master's worker last spoke there (I21)?
  * Pure: a look and facts in, findings out.
  */

@@ -9,7 +9,7 @@ import { failoverTimeMs, type Registry, type Voter } from '../types.js';
 import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
 import { noticeLookMs, runsOutAt } from './renewal.js';
 
-/** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee (protocol section 6). */
+/** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee. */
 export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
   if (quorum === 'auto' && voters.length === 2 && voters.every((voter) => voter.kind === 'node')) return 1;
   return Math.floor(voters.length / 2) + 1;

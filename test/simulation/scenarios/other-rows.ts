@@ -88,7 +88,7 @@ export const otherRows: readonly Scenario[] = [
       });
       switchesOnAlone(stage);
       stage.untilDecision('n2', 'promoted');
-      // Until its processes are gone it acknowledges as with sync off (SPEC.md, section 9).
+      // Until its processes are gone it acknowledges as with sync off (docs/internals/gaps.md).
       stage.run(1000);
       writesOn(stage, ['n1', 'n2'], 15_000);
     },

@@ -128,7 +128,7 @@ export const slowReplay: readonly Scenario[] = [
       stage.heal('n4');
       stage.untilMaster('n4', 120_000);
       stage.writeThrough('n4');
-      // Before n1, which its files name: that one may else be copied by the time it starts (SPEC section 9).
+      // Before n1, which its files name: that one may else be copied by the time it starts (docs/internals/gaps.md).
       stage.boot('n2');
       stage.run(20_000);
     },
