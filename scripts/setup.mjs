@@ -27,7 +27,7 @@ export function installDependencies() {
 async function search() {
   const { buildSync } = await import('esbuild');
   const outfile = join(root, 'build', 'find-postgres.mjs');
-  const source = join(root, 'src', 'testbed', 'find-postgres.ts');
+  const source = join(root, 'src', 'process', 'find-postgres.ts');
   buildSync({ entryPoints: [source], outfile, bundle: true, platform: 'node', format: 'esm' });
   return import(pathToFileURL(outfile).href);
 }

@@ -1,6 +1,6 @@
 /** pino, set up once: JSON on stdout, readable lines on a terminal. Reasons are logged here and nowhere else. */
 import pino, { type Logger } from 'pino';
-import { isWarning, type ReasonRecord, sentence } from './core/reasons.js';
+import { isWarning, type ReasonRecord, sentence } from './core/model/reasons.js';
 import type { DecisionLog } from './ports.js';
 
 export type { Logger };

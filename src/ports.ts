@@ -2,10 +2,11 @@
  * What the worker needs from the world: small interfaces, each answered by events. Adapters in postgres/ and process/
  * implement them; a simulation can too. No implementation here.
  */
-import type { Command, Effect, Heed, RejoinMode } from './core/effects.js';
-import type { KeeperEvent } from './core/events.js';
+
 import type { GuardOrder } from './core/guard-deadline.js';
-import type { ReasonRecord } from './core/reasons.js';
+import type { Command, Effect, Heed, RejoinMode } from './core/model/effects.js';
+import type { KeeperEvent } from './core/model/events.js';
+import type { ReasonRecord } from './core/model/reasons.js';
 
 /** Where adapters put what happened. */
 export type Emit = (event: KeeperEvent) => void;

@@ -1,11 +1,11 @@
 /** Reads the command line, runs one command, turns every ending into an exit code. Loaded by pgkeeper.ts. */
 import { Command, CommanderError } from 'commander';
-import { maskConninfo } from '../core/conninfo.js';
+import { maskConninfo } from '../core/formats/conninfo.js';
 import { ConninfoError } from '../postgres/failure.js';
-import { addCommands } from './commands.js';
-import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
-import { say, untilRead } from './output.js';
-import { programVersion } from './version.js';
+import { addCommands } from './program.js';
+import { CommandFailure, type ExitCode, exitCodes } from './terminal/exit-codes.js';
+import { say, untilRead } from './terminal/output.js';
+import { programVersion } from './terminal/version.js';
 
 function programOf(finish: (code: ExitCode) => void): Command {
   const program = new Command('pgkeeper')

@@ -1,7 +1,7 @@
-/** The commands of planned work: name, arguments and options, as in commands.ts. */
+/** The commands of planned work: name, arguments and options, as in program.ts. */
 import type { Command } from 'commander';
-import { addConnectionOptions } from './connection-options.js';
-import type { Finish } from './exit-codes.js';
+import { addConnectionOptions } from './connection/connection-options.js';
+import type { Finish } from './terminal/exit-codes.js';
 
 export function addPlannedWork(program: Command, finish: Finish): void {
   const switchover = program
@@ -13,7 +13,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'longest wait for it', '10min')
     .option('--json', 'print JSON')
     .action(async (target: string | undefined, options) => {
-      const { runSwitchover } = await import('./switchover.js');
+      const { runSwitchover } = await import('./commands/switchover/switchover.js');
       finish(await runSwitchover(target, options));
     });
   const pause = program
@@ -23,7 +23,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'longest wait until a majority knows', '10s')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runPause } = await import('./pause.js');
+      const { runPause } = await import('./commands/pause.js');
       finish(await runPause(options));
     });
   const resume = program.command('resume').description('end a pause; without a master also on a standby');
@@ -32,7 +32,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'longest wait for it', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runResume } = await import('./pause.js');
+      const { runResume } = await import('./commands/pause.js');
       finish(await runResume(options));
     });
   const maintenance = program
@@ -44,7 +44,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .option('--accept-no-candidate', 'though nobody is left to replace the master')
     .option('--json', 'print JSON')
     .action(async (node: string, wanted: string, options) => {
-      const { runMaintenance } = await import('./node-plan.js');
+      const { runMaintenance } = await import('./commands/node-plan.js');
       finish(await runMaintenance(node, wanted, options));
     });
   const priority = program
@@ -55,7 +55,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
   addConnectionOptions(priority)
     .option('--json', 'print JSON')
     .action(async (node: string, wanted: string, options) => {
-      const { runPriority } = await import('./node-plan.js');
+      const { runPriority } = await import('./commands/node-plan.js');
       finish(await runPriority(node, wanted, options));
     });
 }

@@ -1,8 +1,8 @@
 /** The commands that make a server a standby, with their options. */
 import { type Command, Option } from 'commander';
-import { addConnectionOptions } from './connection-options.js';
-import { CommandFailure, exitCodes, type Finish } from './exit-codes.js';
-import { addSettingsOptions, loadRequestOf } from './settings-options.js';
+import { addConnectionOptions } from './connection/connection-options.js';
+import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
+import { CommandFailure, exitCodes, type Finish } from './terminal/exit-codes.js';
 
 const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
 
@@ -55,7 +55,7 @@ export function addClone(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'with --register: longest wait without progress, in each step', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runClone } = await import('./clone/clone.js');
+      const { runClone } = await import('./commands/clone/clone.js');
       finish(await runClone(options));
     });
 }
@@ -80,7 +80,7 @@ export function addRejoin(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'longest wait without progress, in each step', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runRejoin } = await import('./rejoin.js');
+      const { runRejoin } = await import('./commands/rejoin/rejoin.js');
       finish(await runRejoin(loadRequestOf(options), options));
     });
 }

@@ -4,14 +4,14 @@
  */
 import { isUndecided, mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLaterTimeline } from './election/overtaken.js';
-import type { Election } from './election-state.js';
-import { linkOf, ownLink, votersOf } from './links.js';
+import { isAskedToPromote } from './history/ranking.js';
+import { hasLease, heldVoters, leaseUntil } from './lease/lease.js';
+import { isLeftAlone } from './lease/pause.js';
+import { linkOf, ownLink, votersOf } from './links/links.js';
+import type { Election } from './model/election-state.js';
+import type { Keeper } from './model/state.js';
+import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from './model/types.js';
 import { mustFence, silenceBoundMs } from './own-server/own-server.js';
-import { isLeftAlone } from './pause.js';
-import { isAskedToPromote } from './ranking.js';
-import type { Keeper } from './state.js';
-import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from './types.js';
-import { hasLease, heldVoters, leaseUntil } from './votes/lease.js';
 
 export type GuardOrder =
   /** End the server at `at` (the worker's monotonic ms) unless told otherwise before. */

@@ -3,11 +3,16 @@
  * Time is the worker's monotonic clock in ms; a wake-up is asked for in `wakeAt`.
  */
 
+import { watchVoters } from './detection/polling.js';
+import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
 import { decideElection, ingestElection } from './election/election.js';
+import { forgetForced, ingestWord, outdateLossByHearing } from './election/failover-request.js';
 import { trackLostWal } from './election/lost-wal.js';
-import { forgetForced, ingestWord, outdateLossByHearing } from './election/operator-word.js';
-import type { KeeperEvent } from './events.js';
-import { notePools, watchPools } from './handover/pools.js';
+import { isPromisedInVain } from './history/ranking.js';
+import { finishReleases, ingestVote, renewVotes, tellVoters } from './lease/lease.js';
+import { ingestNotice } from './lease/notice.js';
+import { trackPause } from './lease/pause.js';
+import { warnOfTwoNodes } from './lease/two-nodes.js';
 import {
   heartbeatMs,
   ingestLink,
@@ -18,28 +23,23 @@ import {
   openLinks,
   ownLink,
   seenSince,
-} from './links.js';
-import { ingestOwnRow } from './own-row.js';
+} from './links/links.js';
+import { ingestOwnRow } from './links/local-cluster-state.js';
+import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
+import type { KeeperEvent } from './model/events.js';
+import { isInMaintenance, isMasterLeaving } from './model/plan.js';
+import type { Arrived, Keeper, Link } from './model/state.js';
 import { ingestDiskStall, ingestWalProgress } from './own-server/disk-stall.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRejoin } from './own-server/rejoin.js';
-import { trackPause } from './pause.js';
-import { isInMaintenance, isMasterLeaving } from './plan.js';
-import { isPromisedInVain } from './ranking.js';
+import { trackResignation } from './resignation.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
 import { forgetDroppedSchema, forgetIfRemoved, isLeftover, livesAlone } from './roles/removal.js';
 import { fenceIfRestored } from './roles/restored-master.js';
 import { decideStandby, standbyState } from './roles/standby.js';
 import { decideStarting, isRegistered } from './roles/starting.js';
-import type { Arrived, Keeper, Link } from './state.js';
-import { due, isIdle, newTurn, note, send, type Turn } from './turn.js';
-import { finishReleases, ingestVote, renewVotes, tellVoters } from './votes/lease.js';
-import { ingestNotice } from './votes/notice.js';
-import { trackResignation } from './votes/resignation.js';
-import { warnOfTwoNodes } from './votes/two-nodes.js';
-import { watchVoters } from './watch/looking.js';
-import { ingestHearing, ingestIndirectAnswer } from './watch/suspicion.js';
+import { notePools, watchPools } from './switchover/pools.js';
 
 /** Role changes within one step: more than this many in a row would be a loop without an event. */
 const roleChangesPerStep = 8;

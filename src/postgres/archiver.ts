@@ -1,6 +1,6 @@
 /** Queries about WAL archiving: how far a master has got, and how the local server is set up. */
 import type pg from 'pg';
-import { type Lsn, parseLsn } from '../core/lsn.js';
+import { type Lsn, parseLsn } from '../core/formats/lsn.js';
 import { queryWithDeadline } from './connect.js';
 
 const timelineSql = `('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int`;

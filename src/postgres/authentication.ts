@@ -2,7 +2,7 @@
  * Follows the authentication requests of one connection. It enforces require_auth and
  * channel_binding=require before `pg` sees a request, so no password goes to a server that fails them.
  */
-import { permittedMethods } from '../core/conninfo-rules.js';
+import { permittedMethods } from '../core/formats/conninfo-rules.js';
 import type { Keywords } from './connection-parameters.js';
 import { ConnectionError, protocolError } from './failure.js';
 

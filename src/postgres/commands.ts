@@ -3,8 +3,8 @@
  * before anything that only fits one role. Any error here ends the session (voter-sessions.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Command } from '../core/effects.js';
-import type { Answer } from '../core/events.js';
+import type { Command } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
 import { activitySql } from './activity.js';
 import { proveHold } from './hold-proof.js';
 import { observe, observeWitness } from './look.js';

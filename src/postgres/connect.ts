@@ -5,7 +5,7 @@
 
 import type { Duplex } from 'node:stream';
 import pg from 'pg';
-import { isSocketHost } from '../core/conninfo-rules.js';
+import { isSocketHost } from '../core/formats/conninfo-rules.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
 import { ConnectionError, classifyFailure, isSilence, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';

@@ -4,8 +4,8 @@
  */
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
-import { conninfoProblem, formatConninfo, parseConninfo, withKeywords } from '../core/conninfo.js';
-import { keywordsProblem, listOf } from '../core/conninfo-rules.js';
+import { conninfoProblem, formatConninfo, parseConninfo, withKeywords } from '../core/formats/conninfo.js';
+import { keywordsProblem, listOf } from '../core/formats/conninfo-rules.js';
 import { ConninfoError } from './failure.js';
 import { defaultPort, defaultSocketFolder, type Target } from './node-address.js';
 import { passwordFromFile } from './passfile.js';

@@ -1,5 +1,5 @@
 /** Socket errors and SQLSTATEs -> the few kinds that the rest of the program tells apart. Messages carry no passwords. */
-import { maskedMessageOf } from '../core/error-text.js';
+import { maskedMessageOf } from '../text/error-text.js';
 
 export type FailureKind =
   | 'refused'

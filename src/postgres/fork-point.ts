@@ -1,7 +1,7 @@
 /** Where a standby that was promoted by hand left its master's timeline, read from its timeline history file. */
-import { parseLsn } from '../core/lsn.js';
-import { isManualPromotion } from '../core/ranking.js';
-import type { Observation } from '../core/types.js';
+import { parseLsn } from '../core/formats/lsn.js';
+import { isManualPromotion } from '../core/history/ranking.js';
+import type { Observation } from '../core/model/types.js';
 
 type Query = (sql: string, values: unknown[]) => Promise<{ readonly rows: readonly unknown[] }>;
 

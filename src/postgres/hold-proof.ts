@@ -4,10 +4,10 @@
  * reloaded and every later process starts with it), no walsender has a priority, a marker commit is seen waiting.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { withKeywords } from '../core/conninfo.js';
-import { maskedMessageOf } from '../core/error-text.js';
-import type { Answer } from '../core/events.js';
-import { holdNames } from '../core/types.js';
+import { withKeywords } from '../core/formats/conninfo.js';
+import type { Answer } from '../core/model/events.js';
+import { holdNames } from '../core/model/types.js';
+import { maskedMessageOf } from '../text/error-text.js';
 import { discardClient, openClient } from './connect.js';
 import type { SessionContext } from './session-context.js';
 

@@ -1,5 +1,5 @@
 /** PostgreSQL's and the network's many failures -> the few that decisions know. */
-import type { LinkFailure } from '../core/types.js';
+import type { LinkFailure } from '../core/model/types.js';
 import type { FailureKind } from './failure.js';
 
 export function linkFailureOf(kind: FailureKind): LinkFailure {

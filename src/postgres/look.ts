@@ -1,8 +1,8 @@
 /** A look at a server: one statement, and what makes its parts fit together. */
 import type pg from 'pg';
-import type { WitnessKey } from '../core/effects.js';
-import type { Answer } from '../core/events.js';
-import type { Observation } from '../core/types.js';
+import type { WitnessKey } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
+import type { Observation } from '../core/model/types.js';
 import { queryWithDeadline } from './connect.js';
 import { withForkPoint } from './fork-point.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
@@ -61,7 +61,7 @@ async function findSchema(client: pg.Client): Promise<Schema> {
 /**
  * This role lost the right to read the registry (a REVOKE, a restore that brings its grants last), or somebody has locked its table or waits to (a
  * VACUUM FULL behind a pg_dump). A session that failed for it would be a lost vote, and a master that is fenced leaves nobody who could grant that
- * right again, and its lock on every standby: so the master goes on by the row that was read last, and is told so (own-row.ts). A standby is
+ * right again, and its lock on every standby: so the master goes on by the row that was read last, and is told so (local-cluster-state.ts). A standby is
  * without a registry: it could not write the row of a new epoch, or not tell which row is its last one.
  */
 export function withMemory(

@@ -3,7 +3,7 @@
  * variables of one worker lead to its own server, and pg_stat_wal_receiver shows the host that was filled in.
  */
 import { existsSync } from 'node:fs';
-import { parseConninfo, withKeywords } from '../core/conninfo.js';
+import { parseConninfo, withKeywords } from '../core/formats/conninfo.js';
 import { readService } from './service-file.js';
 
 export const defaultPort = '5432';

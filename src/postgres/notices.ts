@@ -1,6 +1,6 @@
-/** Notices on the wire (core/votes/notice.ts): the look for them by which a vote is renewed, and the end of sessions that keep one too long. */
+/** Notices on the wire (core/lease/notice.ts): the look for them by which a vote is renewed, and the end of sessions that keep one too long. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Heed } from '../core/effects.js';
+import type { Heed } from '../core/model/effects.js';
 import type { SessionContext } from './session-context.js';
 import { checkPid, wordKeys } from './votes.js';
 import { isWorkerSql } from './worker-role.js';

@@ -1,6 +1,8 @@
 /** One look at a server: the statement, and how its row becomes an Observation. */
 
-import { parseLsn } from '../core/lsn.js';
+import { parseLsn } from '../core/formats/lsn.js';
+import { cutMark } from '../core/formats/worker-names.js';
+import { ballotOf } from '../core/history/ballot.js';
 import {
   fencedStates,
   type Observation,
@@ -8,9 +10,7 @@ import {
   type ReplicationRow,
   type Voter,
   type WorkerTrace,
-} from '../core/types.js';
-import { ballotOf } from '../core/votes/ballot.js';
-import { cutMark } from '../core/worker-names.js';
+} from '../core/model/types.js';
 import { activitySql } from './activity.js';
 import { wholeConninfo } from './node-address.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';

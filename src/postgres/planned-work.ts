@@ -1,7 +1,7 @@
 /** What became of a request, and the end of a pause: written like the registry, of which both are part. */
 import { sql } from 'kysely';
-import type { Command } from '../core/effects.js';
-import type { Answer } from '../core/events.js';
+import type { Command } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
 import { writtenOrBusy } from './registry.js';
 import type { SessionContext } from './session-context.js';
 

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { placeOf } from '../core/conninfo.js';
-import { maskedMessageOf } from '../core/error-text.js';
+import { placeOf } from '../core/formats/conninfo.js';
 import type { Emit, Pools } from '../ports.js';
+import { maskedMessageOf } from '../text/error-text.js';
 import { discardClient, noPassword, openClient, queryWithDeadline } from './connect.js';
 
 const connectBoundMs = 2000;

@@ -1,6 +1,7 @@
 /** What a worker asks a server beside the regular look: an operator's word, the wish for synchronous standbys, WAL that a standby needs. */
-import type { Answer } from '../core/events.js';
-import { formatLsn, type Lsn } from '../core/lsn.js';
+
+import { formatLsn, type Lsn } from '../core/formats/lsn.js';
+import type { Answer } from '../core/model/events.js';
 import { configuredStandbyNamesSql } from './file-settings.js';
 import { isOperatorsLock, operatorLock, operatorLockClass } from './operator-lock.js';
 import type { SessionContext } from './session-context.js';

@@ -10,12 +10,12 @@ import {
   sql,
   type Transaction,
 } from 'kysely';
-import type { SyncRow } from '../core/effects.js';
-import { messageOf } from '../core/error-text.js';
-import type { Answer } from '../core/events.js';
-import { parseLsn } from '../core/lsn.js';
-import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../core/reasons.js';
-import type { Voter } from '../core/types.js';
+import { parseLsn } from '../core/formats/lsn.js';
+import type { SyncRow } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
+import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../core/model/reasons.js';
+import type { Voter } from '../core/model/types.js';
+import { messageOf } from '../text/error-text.js';
 import { type RegistryJson, registryOf } from './observation.js';
 import { CommandError, lockTimeout, type SessionContext } from './session-context.js';
 import type { Database } from './tables.js';

@@ -2,7 +2,7 @@
  * The first write of an epoch comes in a failover, and V8 compiles what runs for the first time: that took longer than the write. So a
  * worker runs it once before, on a session that leads nowhere.
  */
-import type { Registry } from '../core/types.js';
+import type { Registry } from '../core/model/types.js';
 import type { SessionContext } from './session-context.js';
 import { writeEpoch } from './write-epoch.js';
 

@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { isKeyword } from '../core/conninfo.js';
-import { messageOf } from '../core/error-text.js';
+import { isKeyword } from '../core/formats/conninfo.js';
+import { messageOf } from '../text/error-text.js';
 import { ConninfoError } from './failure.js';
 
 /** The directory is compiled into libpq. These are Debian's, the PGDG RPMs', Red Hat's and the sources'. */

@@ -1,7 +1,7 @@
 /** What every command on a kept session knows of it, and the error that says how a session ended. */
 import type pg from 'pg';
-import type { WitnessKey } from '../core/effects.js';
-import type { LinkFailure, Observation, Registry } from '../core/types.js';
+import type { WitnessKey } from '../core/model/effects.js';
+import type { LinkFailure, Observation, Registry } from '../core/model/types.js';
 
 /** SQLSTATE insufficient_privilege. */
 export const noRight = '42501';

@@ -3,9 +3,8 @@
  * nothing here may hold anything else up: short statements with a deadline, and a failure is only told.
  */
 import type pg from 'pg';
-import { messageOf } from '../core/error-text.js';
-import { formatLsn, parseLsn } from '../core/lsn.js';
-import { slotPrefix } from '../core/slots/slot-names.js';
+import { formatLsn, parseLsn } from '../core/formats/lsn.js';
+import { slotPrefix } from '../core/formats/slot-names.js';
 import {
   type OwnSlotLook,
   planSlots,
@@ -13,7 +12,8 @@ import {
   type SlotLook,
   type SlotNode,
   takesPart,
-} from '../core/slots/slot-plan.js';
+} from '../core/replication/slot-plan.js';
+import { messageOf } from '../text/error-text.js';
 import { queryWithDeadline } from './connect.js';
 import type { KeptSession } from './kept-session.js';
 import { wholeConninfo } from './node-address.js';

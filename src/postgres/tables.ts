@@ -3,7 +3,7 @@
  * Types only. Selected bigints are strings, as pg delivers them; names carry no schema: use `withSchema('pgkeeper')`.
  */
 import type { ColumnType, Generated } from 'kysely';
-import type { OpenRequest, Promotion, WitnessIdentity } from '../core/types.js';
+import type { OpenRequest, Promotion, WitnessIdentity } from '../core/model/types.js';
 
 /** bigint: read as text, written as either. */
 type BigintColumn = ColumnType<string, string | number | bigint | undefined, string | number | bigint>;

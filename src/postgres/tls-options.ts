@@ -10,9 +10,9 @@ import {
   rootCertificates,
   type SecureContextOptions,
 } from 'node:tls';
-import { listOf, tlsVersionOf } from '../core/conninfo-rules.js';
-import { messageOf } from '../core/error-text.js';
-import { remembering } from '../core/recent.js';
+import { listOf, tlsVersionOf } from '../core/formats/conninfo-rules.js';
+import { remembering } from '../core/formats/memoize.js';
+import { messageOf } from '../text/error-text.js';
 import type { Keywords } from './connection-parameters.js';
 import { ConnectionError } from './failure.js';
 import { inHome } from './service-file.js';

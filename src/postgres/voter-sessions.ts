@@ -3,10 +3,10 @@
  * whose state is unknown. What the commands do on the server is commands.ts.
  */
 import type pg from 'pg';
-import { withKeywords } from '../core/conninfo.js';
-import type { Command, Heed, WitnessKey } from '../core/effects.js';
-import type { Answer } from '../core/events.js';
-import type { Observation } from '../core/types.js';
+import { withKeywords } from '../core/formats/conninfo.js';
+import type { Command, Heed, WitnessKey } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
+import type { Observation } from '../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../ports.js';
 import { runCommand } from './commands.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
@@ -44,7 +44,7 @@ const unloggedSql = `select set_config('log_statement', 'none', false) from pg_r
 
 /**
  * A write that meets a lock tries twice and ends who idles on it in between (registry.ts). All of that has to fit into the command's
- * deadline, or the session is lost and the vote with it. That is lease_ttl / 2, 3 s at most (core/turn.ts): a third of it for each try,
+ * deadline, or the session is lost and the vote with it. That is lease_ttl / 2, 3 s at most (core/links/turn.ts): a third of it for each try,
  * and one for the rest.
  */
 export function lockTimeoutMs(leaseTtlMs: number): number {

@@ -1,7 +1,7 @@
 /** The vote of a server on the session that may hold it: taken, renewed, given back, and is it still the same backend? */
 import { createHash } from 'node:crypto';
-import type { Command } from '../core/effects.js';
-import type { Answer } from '../core/events.js';
+import type { Command } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
 import { activitySql } from './activity.js';
 import { fileSettingNameSql } from './file-settings.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
@@ -60,7 +60,7 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
 }
 
 /**
- * The two keys of the shared lock that is a node's resignation (core/votes/resignation.ts), or a notice to it (notice.ts there): 62 bits of a hash of
+ * The two keys of the shared lock that is a node's resignation (core/resignation.ts), or a notice to it (notice.ts there): 62 bits of a hash of
  * its name, and on a witness of its cluster. application_name would not do, it has no room for every name.
  */
 export function wordKeys(

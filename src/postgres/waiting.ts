@@ -1,7 +1,7 @@
 /** Waiting on a server's session for something that is to come about there within milliseconds. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Awaited } from '../core/effects.js';
-import { formatLsn } from '../core/lsn.js';
+import { formatLsn } from '../core/formats/lsn.js';
+import type { Awaited } from '../core/model/effects.js';
 import type { SessionContext } from './session-context.js';
 
 const longestWaitMs = 100;

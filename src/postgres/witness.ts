@@ -3,9 +3,10 @@
  * kept in a schema of its own, made by the first worker that needs it, one row a cluster and token, only moving forward.
  * Rows of other tokens stay: a copy of this cluster with the same system identifier may keep its own there.
  */
-import type { Command, WitnessKey } from '../core/effects.js';
-import { parseLsn } from '../core/lsn.js';
-import type { Observation, WorkerTrace } from '../core/types.js';
+
+import { parseLsn } from '../core/formats/lsn.js';
+import type { Command, WitnessKey } from '../core/model/effects.js';
+import type { Observation, WorkerTrace } from '../core/model/types.js';
 import { type RegistryJson, registryOf, workersSql } from './observation.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { isWorkerSql } from './worker-role.js';

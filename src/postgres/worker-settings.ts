@@ -2,7 +2,7 @@
  * What other nodes and commands must know of a worker's settings, whatever place it has them from: its server knows nothing of flags,
  * the environment and --config. The worker shows them as the name of a session that it keeps on its own server, so they go with it.
  */
-import type { CoreSettings } from '../core/types.js';
+import type { CoreSettings } from '../core/model/types.js';
 import { isWorkerSql } from './worker-role.js';
 
 export type ShownSettings = Pick<

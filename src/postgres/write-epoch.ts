@@ -3,9 +3,9 @@
  * the new timeline. What a witness alone knew of the registry is taken over first.
  */
 import { sql, type Transaction } from 'kysely';
-import type { Command } from '../core/effects.js';
-import type { Answer } from '../core/events.js';
-import { compareRegistry, type Registry, type Voter } from '../core/types.js';
+import type { Command } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
+import { compareRegistry, type Registry, type Voter } from '../core/model/types.js';
 import { type RegistryJson, registryOf } from './observation.js';
 import { jsonOf, nextVersion, syncColumns, written } from './registry.js';
 import { CommandError, type SessionContext } from './session-context.js';

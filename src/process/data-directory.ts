@@ -4,9 +4,9 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { formatConninfo, keywordOf, withKeywords } from '../core/conninfo.js';
-import { parseInteger, parseList } from '../core/setting-values.js';
+import { formatConninfo, keywordOf, withKeywords } from '../core/formats/conninfo.js';
 import { defaultSocketFolder } from '../postgres/node-address.js';
+import { parseInteger, parseList } from '../text/setting-values.js';
 import { type FileContents, lastValue, readConfigurationFile } from './configuration-file.js';
 import { textOf } from './text-of.js';
 

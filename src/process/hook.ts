@@ -2,8 +2,9 @@
  * after_command, fencing_command, async_command: shell commands of the operator, with placeholders and environment.
  * A failure is logged and recorded, never fatal; only fencing_command's failure has a consequence (in the core).
  */
-import { maskConninfo } from '../core/conninfo.js';
-import { addressOf } from '../core/watch/suspicion.js';
+
+import { addressOf } from '../core/detection/suspicion.js';
+import { maskConninfo } from '../core/formats/conninfo.js';
 import type { Emit, HookCall, Hooks } from '../ports.js';
 import { describeFailure, runShell } from './run-command.js';
 

@@ -2,13 +2,13 @@
 
 import { existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { RejoinMode } from '../core/effects.js';
-import { maskedMessageOf } from '../core/error-text.js';
-import type { LostWal } from '../core/events.js';
-import type { Lsn } from '../core/lsn.js';
-import type { Note } from '../core/reasons.js';
+import type { Lsn } from '../core/formats/lsn.js';
+import type { RejoinMode } from '../core/model/effects.js';
+import type { LostWal } from '../core/model/events.js';
+import type { Note } from '../core/model/reasons.js';
 import type { Emit, OwnServer } from '../ports.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
+import { maskedMessageOf } from '../text/error-text.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
 import type { Disk } from './disk/disk.js';

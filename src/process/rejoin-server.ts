@@ -3,13 +3,13 @@
  * started. Fenced all the way: the mark goes only when the data are on the master's history.
  */
 
-import { messageOf } from '../core/error-text.js';
-import type { LostWal } from '../core/events.js';
-import type { Note } from '../core/reasons.js';
-import { ballotOf, ballotText } from '../core/votes/ballot.js';
-import { nowhereConninfo } from '../core/watch/following.js';
+import { nowhereConninfo } from '../core/detection/following.js';
+import { ballotOf, ballotText } from '../core/history/ballot.js';
+import type { LostWal } from '../core/model/events.js';
+import type { Note } from '../core/model/reasons.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { usableSlot } from '../postgres/observation.js';
+import { messageOf } from '../text/error-text.js';
 import { findMaster } from './known-nodes.js';
 import type { ServerControl } from './server-control.js';
 

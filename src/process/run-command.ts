@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { messageOf } from '../core/error-text.js';
+import { messageOf } from '../text/error-text.js';
 import { shellCommandOf } from './raw-text.js';
 
 export interface CommandResult {

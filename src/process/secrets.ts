@@ -6,7 +6,7 @@
 import { chownSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { formatConninfo, parseConninfo, secretKeywords } from '../core/conninfo.js';
+import { formatConninfo, parseConninfo, secretKeywords } from '../core/formats/conninfo.js';
 import { resolveKeywords, withoutService } from '../postgres/connection-parameters.js';
 import { withoutLimits } from '../postgres/session-settings.js';
 

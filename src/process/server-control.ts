@@ -4,9 +4,9 @@
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { LostWal } from '../core/events.js';
-import type { Note } from '../core/reasons.js';
-import { fencedConninfo } from '../core/watch/following.js';
+import { fencedConninfo } from '../core/detection/following.js';
+import type { LostWal } from '../core/model/events.js';
+import type { Note } from '../core/model/reasons.js';
 import { postmasterEnvironment } from './archive/archive-command.js';
 import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
 import {

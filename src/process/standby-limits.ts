@@ -3,8 +3,8 @@
  * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old value.
  */
 import { join } from 'node:path';
-import type { Note } from '../core/reasons.js';
-import { parseInteger } from '../core/setting-values.js';
+import type { Note } from '../core/model/reasons.js';
+import { parseInteger } from '../text/setting-values.js';
 import { bytesAt } from './bytes-at.js';
 import { changeConfiguration } from './configuration-change.js';
 import { configuredSettings } from './start-configuration.js';

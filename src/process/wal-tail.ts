@@ -6,7 +6,7 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Lsn } from '../core/lsn.js';
+import type { Lsn } from '../core/formats/lsn.js';
 import { bytesAt } from './bytes-at.js';
 import { hex8 } from './copy/timelines.js';
 

@@ -2,10 +2,10 @@
  * Judges the collected settings: every value by itself, then the relations between them. All problems at once, each with
  * the value, where it came from and what would be accepted. Pure: no file and no server is looked at.
  */
-import { conninfoProblem, parseConninfo } from '../core/conninfo.js';
-import { formatDuration, parseDuration } from '../core/duration.js';
-import { parseBoolean, parseInteger, parseSize } from '../core/setting-values.js';
-import { holdNames } from '../core/types.js';
+import { conninfoProblem, parseConninfo } from '../core/formats/conninfo.js';
+import { holdNames } from '../core/model/types.js';
+import { formatDuration, parseDuration } from '../text/duration.js';
+import { parseBoolean, parseInteger, parseSize } from '../text/setting-values.js';
 import { parseConsoles } from './pgbouncer.js';
 import { type LogLevel, logLevels, type SettingName, type Settings } from './settings.js';
 import { describeSource, type SettingEntry } from './sources.js';

@@ -1,5 +1,5 @@
 /** The setting `pgbouncer`: a list of admin consoles as text, taken apart and judged. Pure; nobody is connected to. */
-import { maskConninfo, parseConninfo, placeOf, withKeywords } from '../core/conninfo.js';
+import { maskConninfo, parseConninfo, placeOf, withKeywords } from '../core/formats/conninfo.js';
 
 /** The database by which PgBouncer knows its admin console. */
 const consoleName = 'pgbouncer';

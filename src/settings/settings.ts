@@ -4,7 +4,7 @@
  * Reading is load.ts, judging is check.ts; neither is here.
  */
 import { randomInt } from 'node:crypto';
-import type { CoreSettings } from '../core/types.js';
+import type { CoreSettings } from '../core/model/types.js';
 
 /** All settings of one worker, read and judged. Durations in ms. */
 export interface Settings {

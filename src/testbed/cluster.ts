@@ -7,7 +7,7 @@ import { chmodSync, chownSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { migrateUp } from '../postgres/migrations.js';
-import type { PostgresInstallation } from './find-postgres.js';
+import type { PostgresInstallation } from '../process/find-postgres.js';
 import { freePort } from './free-port.js';
 import { grantsFor } from './grants.js';
 import { endEverythingIn, releaseMemory } from './leftovers.js';

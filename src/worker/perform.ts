@@ -1,5 +1,5 @@
 /** Effect -> port call. Every effect, exhaustively; what comes back comes as an event. */
-import type { Effect } from '../core/effects.js';
+import type { Effect } from '../core/model/effects.js';
 import type { Ports } from '../ports.js';
 
 export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string) => string | null): void {

@@ -1,19 +1,20 @@
 /**
  * The loop: take an event, step, hand the effects out, log the reasons. No decision and no I/O of its own.
  */
-import { messageOf } from '../core/error-text.js';
-import type { KeeperEvent } from '../core/events.js';
+
 import { guardOrder } from '../core/guard-deadline.js';
-import { voterNamed, votersOf } from '../core/links.js';
-import { newKeeper } from '../core/new-keeper.js';
-import { comesBackFenced, isMasterLeaving } from '../core/plan.js';
-import type { Note } from '../core/reasons.js';
-import type { Keeper } from '../core/state.js';
+import { lapseVotes } from '../core/lease/lease.js';
+import { voterNamed, votersOf } from '../core/links/links.js';
+import type { KeeperEvent } from '../core/model/events.js';
+import { newKeeper } from '../core/model/new-keeper.js';
+import { comesBackFenced, isMasterLeaving } from '../core/model/plan.js';
+import type { Note } from '../core/model/reasons.js';
+import type { Keeper } from '../core/model/state.js';
+import { type CoreSettings, failoverTimeMs, type Voter } from '../core/model/types.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
-import { type CoreSettings, failoverTimeMs, type Voter } from '../core/types.js';
-import { lapseVotes } from '../core/votes/lease.js';
 import type { Ports } from '../ports.js';
+import { messageOf } from '../text/error-text.js';
 import { Mailbox } from './mailbox.js';
 import { perform } from './perform.js';
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { formatDuration } from '../../src/core/duration.js';
 import { keeperRole, TestCluster } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
+import { formatDuration } from '../../src/text/duration.js';
 import { pgkeeper, program, start } from '../support/command-line.js';
 import { installation, keepaliveMs } from '../support/failover-cluster.js';
 import { failed, parsed } from '../support/outcomes.js';

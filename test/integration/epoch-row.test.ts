@@ -1,7 +1,7 @@
 /** The first act of an epoch on a real server: where in the WAL its row is written. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { parseLsn } from '../../src/core/lsn.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
 import { runCommand } from '../../src/postgres/commands.js';
 import { RegistryServers } from '../support/registry-servers.js';
 import { contextOf } from '../support/session-context.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ClusterStatus } from '../../src/cli/cluster-status.js';
+import type { ClusterStatus } from '../../src/cli/cluster/cluster-status.js';
 import { KeptSession } from '../../src/postgres/kept-session.js';
 import { eventBatch, lookAfter } from '../../src/postgres/upkeep.js';
 import { keeperRole, type TestNode } from '../../src/testbed/cluster.js';

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import pg from 'pg';
-import type { Observation } from '../../src/core/types.js';
+import type { Observation } from '../../src/core/model/types.js';
 import { runCommand } from '../../src/postgres/commands.js';
 import { operatorLock, operatorLockClass } from '../../src/postgres/operator-lock.js';
 import type { SessionContext } from '../../src/postgres/session-context.js';

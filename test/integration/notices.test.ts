@@ -1,7 +1,7 @@
 /** A notice to a master on a real voter, without workers: who finds it, when it is gone, and who may end it (I21). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Command, Heed } from '../../src/core/effects.js';
+import type { Command, Heed } from '../../src/core/model/effects.js';
 import { until } from '../../src/testbed/until.js';
 import { bareVoter } from '../support/bare-voter.js';
 import type { VoteSession } from '../support/vote-session.js';

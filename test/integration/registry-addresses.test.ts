@@ -1,7 +1,7 @@
 /** Conninfos that lead to their server from its own host only. 127.0.2.2 stands for another host: it is no address that means "here". */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { withKeywords } from '../../src/core/conninfo.js';
+import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { byHand } from '../support/by-hand.js';
 import { RegistryServers } from '../support/registry-servers.js';
 

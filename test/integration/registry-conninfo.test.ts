@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from 'fast-check';
-import type { Finding } from '../../src/cli/check/finding.js';
-import { registeredConninfoProblem } from '../../src/core/conninfo-rules.js';
+import type { Finding } from '../../src/cli/commands/check/finding.js';
+import { registeredConninfoProblem } from '../../src/core/formats/conninfo-rules.js';
 import { pollThrough } from '../../src/postgres/probe.js';
 import { until } from '../../src/testbed/until.js';
 import { BrokenServer } from '../support/broken-servers.js';

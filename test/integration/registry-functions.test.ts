@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { withKeywords } from '../../src/core/conninfo.js';
+import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { byHand } from '../support/by-hand.js';
 import { RegistryServers } from '../support/registry-servers.js';
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { withKeywords } from '../../src/core/conninfo.js';
+import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { keeperRole } from '../../src/testbed/cluster.js';
 import { grantsFor } from '../../src/testbed/grants.js';
 import { until } from '../../src/testbed/until.js';

@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { parseDuration } from '../../src/core/duration.js';
-import type { ReasonCode } from '../../src/core/reasons.js';
+import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { report, writeFlags } from '../../src/postgres/registry.js';
 import type { SessionContext } from '../../src/postgres/session-context.js';
 import { until } from '../../src/testbed/until.js';
+import { parseDuration } from '../../src/text/duration.js';
 import { byHand, editsByHand, witnessByHand } from '../support/by-hand.js';
 import { refusal } from '../support/refusal.js';
 import { RegistryServers } from '../support/registry-servers.js';

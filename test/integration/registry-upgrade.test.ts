@@ -7,8 +7,8 @@ import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync } fr
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import { migrateDown, migrateUp } from '../../src/postgres/migrations.js';
+import { findPostgres } from '../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
-import { findPostgres } from '../../src/testbed/find-postgres.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { grantsFor } from '../../src/testbed/grants.js';
 import { TestServer } from '../../src/testbed/server.js';

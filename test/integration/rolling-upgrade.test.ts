@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { programVersion } from '../../src/cli/version.js';
+import { programVersion } from '../../src/cli/terminal/version.js';
 import { migrateUp } from '../../src/postgres/migrations.js';
 import { keeperRole, type TestNode } from '../../src/testbed/cluster.js';
 import { grantsFor } from '../../src/testbed/grants.js';

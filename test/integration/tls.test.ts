@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chownSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { withKeywords } from '../../src/core/conninfo.js';
+import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { keeperRole, makeTestFolder, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { FailoverCluster, installation, stepsOn } from '../support/failover-cluster.js';

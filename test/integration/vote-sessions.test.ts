@@ -7,7 +7,7 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { lendWord } from '../../src/cli/failover.js';
+import { lendWord } from '../../src/cli/commands/failover.js';
 import { resumeLockClass } from '../../src/postgres/operator-lock.js';
 import { until } from '../../src/testbed/until.js';
 import { RegistryServers } from '../support/registry-servers.js';

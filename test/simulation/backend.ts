@@ -2,10 +2,10 @@
  * What a worker's commands do on a modelled server, statement by statement, as src/postgres does it. Each `yield null` is
  * an answered statement (the next one comes over the network), each `yield ms` a wait inside a statement.
  */
-import type { Awaited, Command, SyncRow } from '../../src/core/effects.js';
-import type { Answer } from '../../src/core/events.js';
-import { openRequest } from '../../src/core/plan.js';
-import { compareRegistry, holdNames, type Registry } from '../../src/core/types.js';
+import type { Awaited, Command, SyncRow } from '../../src/core/model/effects.js';
+import type { Answer } from '../../src/core/model/events.js';
+import { openRequest } from '../../src/core/model/plan.js';
+import { compareRegistry, holdNames, type Registry } from '../../src/core/model/types.js';
 import { lockTimeoutMs } from '../../src/postgres/voter-sessions.js';
 import { commit, notifies, StatementFailure } from './committing.js';
 import { namesOf } from './configuration.js';

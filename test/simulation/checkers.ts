@@ -7,9 +7,9 @@
  *   S3 established registry changes stay                          (L1, and L2 at the end: run.ts)
  */
 
-import { isSameName } from '../../src/core/sync/standby-names.js';
-import { compareRegistry, holdNames, type Registry } from '../../src/core/types.js';
-import { ballotOf } from '../../src/core/votes/ballot.js';
+import { isSameName } from '../../src/core/formats/standby-names.js';
+import { ballotOf } from '../../src/core/history/ballot.js';
+import { compareRegistry, holdNames, type Registry } from '../../src/core/model/types.js';
 import { namesOf } from './configuration.js';
 import type { WalSender } from './replication.js';
 import type { Server } from './server.js';

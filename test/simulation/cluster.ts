@@ -1,6 +1,6 @@
 /** Composition: a whole cluster in one world. Topology in, running hosts out. */
-import type { ReasonRecord } from '../../src/core/reasons.js';
-import type { CoreSettings, Registry, Voter } from '../../src/core/types.js';
+import type { ReasonRecord } from '../../src/core/model/reasons.js';
+import type { CoreSettings, Registry, Voter } from '../../src/core/model/types.js';
 import { Checkers } from './checkers.js';
 import { Writer } from './clients.js';
 import { type Configuration, canonical } from './configuration.js';

@@ -1,5 +1,5 @@
 /** Commits of workers on a modelled server. */
-import { holdNames, type LinkFailure } from '../../src/core/types.js';
+import { holdNames, type LinkFailure } from '../../src/core/model/types.js';
 import { namesOf } from './configuration.js';
 import type { Server } from './server.js';
 import { type Session, toItsEnd } from './session.js';

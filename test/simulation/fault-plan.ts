@@ -2,7 +2,7 @@
  * What goes wrong, as a list made beforehand from the seed: each fault has a time and an end, so that a failing run can be
  * repeated with fewer of them. What each does is faults.ts.
  */
-import type { ReasonCode } from '../../src/core/reasons.js';
+import type { ReasonCode } from '../../src/core/model/reasons.js';
 import type { Random } from './random.js';
 
 /** A decision at which a fault strikes: the windows that matter are milliseconds wide. */

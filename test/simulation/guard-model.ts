@@ -3,7 +3,7 @@
  * It survives the worker, dies with the machine, sleeps with it, and can be killed.
  */
 import type { GuardOrder } from '../../src/core/guard-deadline.js';
-import { holdNames } from '../../src/core/types.js';
+import { holdNames } from '../../src/core/model/types.js';
 import type { Guard } from '../../src/ports.js';
 import type { Host } from './host.js';
 import { markFenced } from './own-server-model.js';

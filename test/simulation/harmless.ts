@@ -2,7 +2,7 @@
  * L2: one fault after the other that a cluster must bear, each over and mended before the next. The master stays, whatever
  * else its nodes do.
  */
-import { failoverTimeMs } from '../../src/core/types.js';
+import { failoverTimeMs } from '../../src/core/model/types.js';
 import type { Violation } from './checkers.js';
 import { Cluster, type Topology } from './cluster.js';
 import { type Fault, type FaultKind, harmlessKinds } from './fault-plan.js';

@@ -2,9 +2,9 @@
  * A host: one machine, its server, its worker process. The production worker and core run here unchanged, through ports
  * over the modelled servers. The worker can crash, stall and restart; clocks drift and jump; a machine loses power.
  */
-import type { KeeperEvent } from '../../src/core/events.js';
-import { type ReasonRecord, sentence } from '../../src/core/reasons.js';
-import type { CoreSettings } from '../../src/core/types.js';
+import type { KeeperEvent } from '../../src/core/model/events.js';
+import { type ReasonRecord, sentence } from '../../src/core/model/reasons.js';
+import type { CoreSettings } from '../../src/core/model/types.js';
 import type { Emit, HookCall, Ports } from '../../src/ports.js';
 import type { Worker } from '../../src/worker/worker.js';
 import { GuardModel } from './guard-model.js';

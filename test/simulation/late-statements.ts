@@ -2,8 +2,8 @@
  * The mistake that I5 excludes: what a worker does to another server travels apart from the session that holds its vote, as
  * one message on a connection of its own. Nothing ends it with the vote: a cut may deliver it long after.
  */
-import type { Command } from '../../src/core/effects.js';
-import type { Answer } from '../../src/core/events.js';
+import type { Command } from '../../src/core/model/effects.js';
+import type { Answer } from '../../src/core/model/events.js';
 import { runCommand } from './backend.js';
 import { StatementFailure } from './committing.js';
 import type { Host } from './host.js';

@@ -1,8 +1,8 @@
 /** One look of a worker at a modelled server, as src/postgres/observation.ts and witness.ts take it. */
 
-import type { Lsn } from '../../src/core/lsn.js';
-import type { Observation, Registry, WorkerTrace } from '../../src/core/types.js';
-import { ballotOf } from '../../src/core/votes/ballot.js';
+import type { Lsn } from '../../src/core/formats/lsn.js';
+import { ballotOf } from '../../src/core/history/ballot.js';
+import type { Observation, Registry, WorkerTrace } from '../../src/core/model/types.js';
 import { namesOf } from './configuration.js';
 import type { Host } from './host.js';
 import type { Server } from './server.js';

@@ -26,7 +26,7 @@ export async function mutatedCore(replacements: readonly Replacement[]): Promise
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-mutation-'));
   const remove = () => rmSync(folder, { recursive: true, force: true });
   try {
-    for (const part of ['core', 'worker'])
+    for (const part of ['core', 'text', 'worker'])
       cpSync(join(compiled, part), join(folder, part), { recursive: true });
     writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
     for (const { file, find, replace } of replacements) {

@@ -1,6 +1,6 @@
 /** What a deliberate mistake is, and in which clusters it shows soonest. Lists: mutations-of-data.ts, mutations-of-votes.ts. */
 
-import type { ReasonCode } from '../../src/core/reasons.js';
+import type { ReasonCode } from '../../src/core/model/reasons.js';
 import type { Cluster, Topology } from './cluster.js';
 import type { Fault, FaultKind } from './fault-plan.js';
 import type { Mistake } from './host.js';
@@ -53,10 +53,10 @@ export function mistakenly(cluster: Cluster, mistake: Mistake): void {
 export const noGuard = one('worker/worker.js', 'this.#ports.guard?.tell(guardOrder(this.#keeper));', '');
 
 /** A row counts as soon as it is on a majority, whatever has become of the votes. */
-export const unconfirmed = one('core/sync/confirmation.js', 'answered >= neededVotes(k)', 'true');
+export const unconfirmed = one('core/replication/confirmation.js', 'answered >= neededVotes(k)', 'true');
 
 /** A witness gets a row whatever its ballot. */
-export const rowBelowBallot = one('core/votes/witness.js', '(link.obs?.ballot ?? 0) <= row.epoch', 'true');
+export const rowBelowBallot = one('core/lease/witness.js', '(link.obs?.ballot ?? 0) <= row.epoch', 'true');
 
 export const cuts: readonly FaultKind[] = [
   'isolate',

@@ -28,7 +28,7 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 'a sync change goes registry first, whatever it changes',
     schedule: 'A1',
     replacements: one(
-      'core/sync/sync-plan.js',
+      'core/replication/sync-plan.js',
       "return { path: 'under-hold', target: desired };",
       "return { path: 'registry-first', target: desired };",
     ),
@@ -40,7 +40,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A1',
     replacements: [
       ...one(
-        'core/sync/sync-change.js',
+        'core/replication/sync-change.js',
         'if (!isEstablished(k, change.lsn, change.since, row))',
         'if (false)',
       ),
@@ -52,7 +52,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'the hold is believed without proof',
     schedule: 'A2',
-    replacements: one('core/sync/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
+    replacements: one('core/replication/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
     play: 'A2 a walsender that has not',
     caughtBy: ['S4', 'S2'],
   },
@@ -64,14 +64,14 @@ export const mutationsOfData: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by timeline number and position alone',
-    replacements: one('core/ranking.js', 'if (a.epoch !== b.epoch)', 'if (false)'),
+    replacements: one('core/history/ranking.js', 'if (a.epoch !== b.epoch)', 'if (false)'),
     play: 'A4 the former master',
     caughtBy: ['S2', 'S3', 'S5', 'L1'],
   },
   {
     name: 'one member of R too few is enough',
     replacements: one(
-      'core/ranking.js',
+      'core/history/ranking.js',
       'registry.syncMembers.length - registry.syncNeeded + 1',
       'registry.syncMembers.length - registry.syncNeeded',
     ),
@@ -80,7 +80,11 @@ export const mutationsOfData: readonly Mutation[] = [
   },
   {
     name: 'degraded counts as off',
-    replacements: one('core/ranking.js', 'if (registry.syncWished === 0)', 'if (registry.syncNeeded === 0)'),
+    replacements: one(
+      'core/history/ranking.js',
+      'if (registry.syncWished === 0)',
+      'if (registry.syncNeeded === 0)',
+    ),
     play: 'I14 the witness alone',
     caughtBy: ['S2', 'S3'],
   },
@@ -105,7 +109,7 @@ export const mutationsOfData: readonly Mutation[] = [
         replace: 'const mustHold = false && ',
       },
       { file: 'core/election/promotion.js', find: 'willSync(k, e) ? holdNames : null', replace: 'null' },
-      { file: 'core/roles/tending.js', find: "isHeld ? holdNames : ''", replace: "''" },
+      { file: 'core/roles/reconcile-standbys.js', find: "isHeld ? holdNames : ''", replace: "''" },
       { file: 'core/roles/standby.js', find: 'restUnderHold(k, turn, role, obs);', replace: '' },
       {
         file: 'core/own-server/own-server.js',
@@ -150,7 +154,7 @@ export const mutationsOfData: readonly Mutation[] = [
         find: 'if (own.obs === null || !isSettled(own.obs))',
         replace: 'if (own.obs === null)',
       },
-      { file: 'core/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
+      { file: 'core/history/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
     ],
     play: 'A6 k was lowered',
     caughtBy: ['S2', 'S3', 'S4', 'S5'],
@@ -158,7 +162,11 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'the same timeline number twice is not noticed',
     schedule: 'A8',
-    replacements: one('core/ranking.js', 'return obs.registry.promotionId !== expected;', 'return false;'),
+    replacements: one(
+      'core/history/ranking.js',
+      'return obs.registry.promotionId !== expected;',
+      'return false;',
+    ),
     play: 'A8 two servers',
     caughtBy: ['S5'],
   },
@@ -171,7 +179,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'positions are not compared',
     replacements: one(
-      'core/ranking.js',
+      'core/history/ranking.js',
       'return a.received < b.received ? -1 : a.received > b.received ? 1 : 0;',
       'return 0;',
     ),
@@ -182,7 +190,7 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 'a new set counts before it has flushed what is there',
     schedule: 'A1',
     replacements: one(
-      'core/sync/sync-change.js',
+      'core/replication/sync-change.js',
       'change.target.members.filter((name) => flushed.has(name)).length >= change.target.needed',
       'true',
     ),
@@ -193,7 +201,7 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 'two promotions of one timeline number pass for one while neither has a row',
     schedule: 'A8',
     replacements: one(
-      'core/ranking.js',
+      'core/history/ranking.js',
       'return made.timeline === ours.timeline && made.epoch === ours.epoch;',
       'return made.timeline === ours.timeline;',
     ),
@@ -203,7 +211,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'who followed a promotion without a row is of another history',
     replacements: one(
-      'core/ranking.js',
+      'core/history/ranking.js',
       'return made.timeline === ours.timeline && made.epoch === ours.epoch;',
       'return false;',
     ),
@@ -244,11 +252,11 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 'voters change before the last change is on a majority',
     replacements: [
       ...one(
-        'core/roles/membership.js',
+        'core/replication/membership.js',
         'if (m.pending === null && m.establishedVersion === registry.version)',
         'if (true)',
       ),
-      ...one('core/roles/membership.js', 'm.pending?.lsn ?? m.establishedLsn', 'm.establishedLsn'),
+      ...one('core/replication/membership.js', 'm.pending?.lsn ?? m.establishedLsn', 'm.establishedLsn'),
     ],
     play: 'I23 two nodes',
     caughtBy: ['S1', 'S3'],
@@ -256,7 +264,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'voters change without a majority of the new set',
     replacements: one(
-      'core/roles/membership.js',
+      'core/replication/membership.js',
       'return held.length >= needed && flushing.length >= needed;',
       'return true;',
     ),
@@ -266,7 +274,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'no voter goes while a row is held up',
     replacements: one(
-      'core/roles/membership.js',
+      'core/replication/membership.js',
       'else if (isHeldUp(k, turn, m, registry))',
       'else if (false)',
     ),
@@ -279,7 +287,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'a node leaves the voters while it is in R',
     replacements: one(
-      'core/roles/membership.js',
+      'core/replication/membership.js',
       'if (registry.syncNeeded > 0 && registry.syncMembers.includes(removed.name))',
       'if (false)',
     ),

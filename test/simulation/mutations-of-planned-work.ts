@@ -4,7 +4,7 @@ import { cuts, type Mutation, mistakenly, one } from './mutation.js';
 export const mutationsOfPlannedWork: readonly Mutation[] = [
   {
     name: 'a handover does not ask what the target has',
-    replacements: one('core/handover/handover-stop.js', 'shown.received > end', 'true'),
+    replacements: one('core/switchover/switchover-stop.js', 'shown.received > end', 'true'),
     caughtBy: ['S2'],
     nodes: 3,
     wish: 'off',
@@ -16,7 +16,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
   },
   {
     name: 'clients that somebody else paused are not resumed',
-    replacements: one('core/handover/handover.js', "enter(k, m.handover, 'resume');", ';'),
+    replacements: one('core/switchover/switchover.js', "enter(k, m.handover, 'resume');", ';'),
     caughtBy: ['L1'],
     nodes: 3,
     kinds: ['kill-worker', 'crash-server', 'power-off'],
@@ -34,7 +34,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
   },
   {
     name: 'a pause counts before it is on a majority',
-    replacements: one('core/plan.js', 'return shown.length >= needed;', 'return true;'),
+    replacements: one('core/model/plan.js', 'return shown.length >= needed;', 'return true;'),
     caughtBy: ['S1'],
     nodes: 3,
     wish: 'off',
@@ -45,7 +45,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
   {
     name: 'a candidate does not mind a pause',
     replacements: one(
-      'core/plan.js',
+      'core/model/plan.js',
       'return registry.master !== name && !isHandedTo(registry, name);',
       'return false;',
     ),

@@ -34,7 +34,7 @@ export const mutationsOfRest: readonly Mutation[] = [
     name: 'standbys rest without the hold',
     schedule: 'A2',
     replacements: [
-      ...one('core/roles/tending.js', "isHeld ? holdNames : ''", "''"),
+      ...one('core/roles/reconcile-standbys.js', "isHeld ? holdNames : ''", "''"),
       ...one('core/roles/standby.js', 'restUnderHold(k, turn, role, obs);', ''),
     ],
     hiddenBy:
@@ -45,7 +45,7 @@ export const mutationsOfRest: readonly Mutation[] = [
   {
     name: 'a lock that is free was given up by its holder',
     schedule: 'A12',
-    replacements: one('core/votes/lease.js', 'vote?.resigned.includes(name) === true', 'vote != null'),
+    replacements: one('core/lease/lease.js', 'vote?.resigned.includes(name) === true', 'vote != null'),
     unguarded: true,
     play: 'A12 the voters end',
     caughtBy: ['S1'],
@@ -61,7 +61,7 @@ export const mutationsOfRest: readonly Mutation[] = [
     name: 'a vote is given up when one answer on its session is late',
     schedule: 'B12',
     replacements: one(
-      'core/turn.js',
+      'core/links/turn.js',
       ': Math.max(pollDeadlineMs(k.settings), patienceMs),',
       ': pollDeadlineMs(k.settings),',
     ),
@@ -92,14 +92,18 @@ export const mutationsOfRest: readonly Mutation[] = [
   },
   {
     name: 'the row of a witness is not read when its vote is taken',
-    replacements: one('core/votes/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
+    replacements: one('core/lease/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
     play: 'I14 the witness alone',
     caughtBy: ['S2', 'S3'],
   },
   {
     name: 'any server answers for a witness',
     schedule: 'A13',
-    replacements: one('core/foreign-server.js', 'return !isSameWitness(voter, obs);', 'return false;'),
+    replacements: one(
+      'core/history/foreign-server.js',
+      'return !isSameWitness(voter, obs);',
+      'return false;',
+    ),
     play: 'A13 a witness fails over without',
     caughtBy: ['S2', 'S3'],
   },

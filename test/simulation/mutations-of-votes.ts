@@ -6,7 +6,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   {
     name: 'a vote counts from the arrival of the answer',
     replacements: [
-      ...one('core/links.js', 'ingestRenewal(k, link, sentAt,', 'ingestRenewal(k, link, k.now,'),
+      ...one('core/links/links.js', 'ingestRenewal(k, link, sentAt,', 'ingestRenewal(k, link, k.now,'),
       ...noProof,
     ],
     hiddenBy:
@@ -19,7 +19,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     name: 'a master needs no majority to go on',
     replacements: [
       {
-        file: 'core/votes/lease.js',
+        file: 'core/lease/lease.js',
         find: 'return votersOf(k).length > 0 && leaseUntil(k) > k.now;',
         replace: 'return votersOf(k).length > 0;',
       },
@@ -39,7 +39,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     name: 'a server that has just started gives its vote to anybody',
     schedule: 'A10',
     replacements: [
-      ...one('core/votes/lease.js', 'if (birthAgeMs >= k.settings.leaseTtlMs)', 'if (birthAgeMs >= 0)'),
+      ...one('core/lease/lease.js', 'if (birthAgeMs >= k.settings.leaseTtlMs)', 'if (birthAgeMs >= 0)'),
       ...sightsAlone,
     ],
     unguarded: true,
@@ -49,7 +49,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   {
     name: 'majority is one less',
     replacements: one(
-      'core/votes/lease.js',
+      'core/lease/lease.js',
       'Math.floor(voters.length / 2) + 1',
       'Math.floor(voters.length / 2)',
     ),
@@ -119,7 +119,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'a vote that is not renewed any more counts when another is given back',
-    replacements: one('core/votes/lease.js', 'k.now - vote.renewedAt <= vote.ttlMs / 2', 'true'),
+    replacements: one('core/lease/lease.js', 'k.now - vote.renewedAt <= vote.ttlMs / 2', 'true'),
     play: 'I17 a node is to be brought back, and',
     caughtBy: ['L2'],
   },
@@ -144,7 +144,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     schedule: 'A10',
     replacements: [
       ...one(
-        'core/votes/lease.js',
+        'core/lease/lease.js',
         'return !soleVoter && k.now - link.lastHeldAt >= k.settings.leaseTtlMs;',
         'return false;',
       ),
@@ -214,7 +214,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     name: 'a vote is forgotten and not given back while a statement runs',
     schedule: 'B8',
     replacements: one(
-      'core/votes/lease.js',
+      'core/lease/lease.js',
       'link.releasing = !sendRelease(k, turn, link);',
       'sendRelease(k, turn, link);',
     ),
@@ -239,7 +239,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'two nodes are a pair while their only witness is replaced',
-    replacements: one('core/votes/lease.js', 'isPair ?', 'true ?'),
+    replacements: one('core/lease/lease.js', 'isPair ?', 'true ?'),
     play: 'I1 the only witness',
     caughtBy: ['S1', 'S3'],
   },
@@ -247,7 +247,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     name: 'an operator gives up voters that were seen a moment ago',
     replacements: [
       ...one(
-        'core/election/operator-word.js',
+        'core/election/failover-request.js',
         'givesUp && !without.every((voter) => isSilent(k, turn, voter))',
         'false',
       ),
@@ -262,7 +262,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'of two nodes that an operator goes on with each is a majority',
-    replacements: one('core/votes/lease.js', 'if (isForced(k))', 'if (false)'),
+    replacements: one('core/lease/lease.js', 'if (isForced(k))', 'if (false)'),
     play: 'I6 two operators',
     caughtBy: ['S1', 'S5'],
   },

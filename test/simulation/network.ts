@@ -3,7 +3,7 @@
  * order in each direction and sends again what a cut swallowed, as TCP does: a statement may arrive long after its sender
  * gave up on it.
  */
-import type { LinkFailure } from '../../src/core/types.js';
+import type { LinkFailure } from '../../src/core/model/types.js';
 import type { World } from './world.js';
 
 /** A machine (or a network namespace): has an address, can lose power. */

@@ -1,6 +1,6 @@
 /** What operators do meanwhile: nodes added and removed, the wish for synchronous replication changed, priorities set. */
-import { isInMaintenance, openRequest, pauseOf } from '../../src/core/plan.js';
-import type { Registry } from '../../src/core/types.js';
+import { isInMaintenance, openRequest, pauseOf } from '../../src/core/model/plan.js';
+import type { Registry } from '../../src/core/model/types.js';
 import { type Cluster, type Topology, voterOf, witnessOf } from './cluster.js';
 import type { Fault } from './fault-plan.js';
 import type { Host } from './host.js';

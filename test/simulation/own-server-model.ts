@@ -1,7 +1,8 @@
 /** The server beside a worker as processes and files, as src/process/own-server.ts drives it. */
-import type { RejoinMode } from '../../src/core/effects.js';
-import { ballotOf } from '../../src/core/votes/ballot.js';
-import { fencedConninfo } from '../../src/core/watch/following.js';
+
+import { fencedConninfo } from '../../src/core/detection/following.js';
+import { ballotOf } from '../../src/core/history/ballot.js';
+import type { RejoinMode } from '../../src/core/model/effects.js';
 import type { Emit, OwnServer } from '../../src/ports.js';
 import { targetOf } from './configuration.js';
 import type { Host } from './host.js';

@@ -1,7 +1,7 @@
 /** Planned work in a modelled registry row: what the SQL functions and the worker's writes do to its nodes. */
-import type { Command } from '../../src/core/effects.js';
-import { openRequest } from '../../src/core/plan.js';
-import type { OpenRequest, Registry, Voter } from '../../src/core/types.js';
+import type { Command } from '../../src/core/model/effects.js';
+import { openRequest } from '../../src/core/model/plan.js';
+import type { OpenRequest, Registry, Voter } from '../../src/core/model/types.js';
 
 function changed(
   voter: Voter,

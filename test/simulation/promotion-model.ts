@@ -1,5 +1,5 @@
 /** How a worker asks its server to promote itself: `promote` of src/postgres/commands.ts. */
-import type { Command } from '../../src/core/effects.js';
+import type { Command } from '../../src/core/model/effects.js';
 import type { Server } from './server.js';
 import { type Session, toItsEnd } from './session.js';
 

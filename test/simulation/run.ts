@@ -1,7 +1,7 @@
 /** One run: a cluster from a seed, faults, an end in which everything is whole again, and the verdict. */
 
-import { openRequest, pauseOf } from '../../src/core/plan.js';
-import { failoverTimeMs } from '../../src/core/types.js';
+import { openRequest, pauseOf } from '../../src/core/model/plan.js';
+import { failoverTimeMs } from '../../src/core/model/types.js';
 import { defaultSettings } from '../support/core-state.js';
 import type { Violation } from './checkers.js';
 import { type Cluster, Cluster as ClusterClass, type Topology } from './cluster.js';

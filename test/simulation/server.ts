@@ -3,7 +3,7 @@
  * process by process. The startup process is recovery.ts, streaming replication.ts, waiting commits sync-replication.ts,
  * statements of workers backend.ts.
  */
-import type { LinkFailure, Registry } from '../../src/core/types.js';
+import type { LinkFailure, Registry } from '../../src/core/model/types.js';
 import type { Configuration } from './configuration.js';
 import { canonical, namesOf } from './configuration.js';
 import { Execution } from './execution.js';

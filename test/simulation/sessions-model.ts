@@ -1,8 +1,8 @@
 /** The kept sessions of one worker over modelled connections: what src/postgres/voter-sessions.ts is in production. */
-import type { Command, Heed } from '../../src/core/effects.js';
-import type { Answer } from '../../src/core/events.js';
-import type { LinkFailure, Registry } from '../../src/core/types.js';
-import { fencedStates, pollDeadlineMs, startupPolls } from '../../src/core/types.js';
+import type { Command, Heed } from '../../src/core/model/effects.js';
+import type { Answer } from '../../src/core/model/events.js';
+import type { LinkFailure, Registry } from '../../src/core/model/types.js';
+import { fencedStates, pollDeadlineMs, startupPolls } from '../../src/core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../src/ports.js';
 import { withMemory } from '../../src/postgres/look.js';
 import { answerAtOnce, runCommand } from './backend.js';

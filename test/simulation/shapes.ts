@@ -3,7 +3,7 @@
  * times in each step; where these were put together by whatever spread had changed them last, there were more than a hundred classes,
  * and each look at a property was a search. Keys that are not set are there, as undefined: nothing asks for keys.
  */
-import type { CoreSettings, Registry, Voter } from '../../src/core/types.js';
+import type { CoreSettings, Registry, Voter } from '../../src/core/model/types.js';
 
 type AllKeys = { readonly [key in keyof Required<Voter>]: Voter[key] | undefined };
 

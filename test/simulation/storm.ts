@@ -3,7 +3,7 @@
  * strikes. What loses commits is what several broken elections leave behind: rows on no majority, old ballots, long tails, votes that are only
  * believed in. A storm strikes at one decision after the other, and what it has done stays until it does something else.
  */
-import type { ReasonCode } from '../../src/core/reasons.js';
+import type { ReasonCode } from '../../src/core/model/reasons.js';
 import type { Cluster } from './cluster.js';
 import type { Host } from './host.js';
 import type { Effect } from './network-faults.js';

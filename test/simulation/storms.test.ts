@@ -21,7 +21,7 @@ test('storms end without a violation', () => {
 test('storms notice an election that does not mind the rows of witnesses or the logs of nodes', async () => {
   const { workerClass, remove } = await mutatedCore([
     ...one('core/election/freeze.js', 'return best?.link ?? null;', 'return null;'),
-    ...one('core/votes/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
+    ...one('core/lease/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
   ]);
   try {
     assert.ok(seeds.some((seed) => /^S[123]$/.test(verdictOf(seed, workerClass)?.rule ?? '')));

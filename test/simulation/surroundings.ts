@@ -1,5 +1,5 @@
 /** What a modelled server knows of the world around it. */
-import type { Registry } from '../../src/core/types.js';
+import type { Registry } from '../../src/core/model/types.js';
 import type { Network } from './network.js';
 import type { Pool } from './pools-model.js';
 import type { WalSender } from './replication.js';

@@ -1,6 +1,6 @@
 /** The vote of a modelled server, taken and given back statement by statement, as src/postgres/votes.ts and notices.ts do it. */
-import type { Heed } from '../../src/core/effects.js';
-import type { Answer } from '../../src/core/events.js';
+import type { Heed } from '../../src/core/model/effects.js';
+import type { Answer } from '../../src/core/model/events.js';
 import { StatementFailure } from './committing.js';
 import type { Host } from './host.js';
 import type { Session } from './session.js';

@@ -3,7 +3,7 @@
  * from. Timeline *numbers* are a property of branches: two branches may carry the same number, and PostgreSQL then sees
  * no difference. Servers are positions (branch, end). Positions are plain numbers here, Lsn only towards the core.
  */
-import type { Registry } from '../../src/core/types.js';
+import type { Registry } from '../../src/core/model/types.js';
 
 /** The registry row as one WAL record wrote it. */
 export interface RowRecord {

@@ -1,10 +1,11 @@
 /** Made-up looks at servers, for tests of what the commands conclude from them. Three healthy nodes unless changed. */
-import type { ServerFacts } from '../../src/cli/check/check-facts.js';
-import type { ClusterLook, NodeLook } from '../../src/cli/cluster-look.js';
-import type { ObstacleFacts } from '../../src/cli/obstacle-facts.js';
-import type { Answered, RegisteredNode } from '../../src/cli/server-look.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import type { Observation, Registry, Voter } from '../../src/core/types.js';
+
+import type { ClusterLook, NodeLook } from '../../src/cli/cluster/cluster-poll.js';
+import type { ObstacleFacts } from '../../src/cli/cluster/obstacle-facts.js';
+import type { Answered, RegisteredNode } from '../../src/cli/cluster/server-poll.js';
+import type { ServerFacts } from '../../src/cli/commands/check/facts.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import type { Observation, Registry, Voter } from '../../src/core/model/types.js';
 import type { Failure } from '../../src/postgres/failure.js';
 
 export function voterOf(name: string, seqno: number, kind: Voter['kind'] = 'node'): Voter {

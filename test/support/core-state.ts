@@ -1,5 +1,5 @@
 /** What unit tests of the core start from: the default settings of a worker, a row, and a look at a server in which nothing is unusual. */
-import type { CoreSettings, Observation, Registry } from '../../src/core/types.js';
+import type { CoreSettings, Observation, Registry } from '../../src/core/model/types.js';
 
 export const defaultSettings: Omit<CoreSettings, 'name' | 'seed'> = {
   keepaliveTimeMs: 5000,

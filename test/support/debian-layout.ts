@@ -15,8 +15,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { describeFailure, runProgram } from '../../src/process/run-command.js';
-import type { PostgresInstallation } from '../../src/testbed/find-postgres.js';
 import type { TestServer } from '../../src/testbed/server.js';
 
 const tool = '/usr/bin/pg_ctlcluster';

@@ -7,7 +7,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { migrationsFolder } from '../../src/postgres/migrations.js';
-import type { PostgresInstallation } from '../../src/testbed/find-postgres.js';
+import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 
 export const packageFolder = dirname(migrationsFolder());
 

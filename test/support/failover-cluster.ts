@@ -1,10 +1,10 @@
 /** What every failover test needs: a settled cluster, a client that follows the master, clients pinned to one server, the audit. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { lookAtCluster } from '../../src/cli/cluster-look.js';
-import { statusOf } from '../../src/cli/status.js';
+import { lookAtCluster } from '../../src/cli/cluster/cluster-poll.js';
+import { statusOf } from '../../src/cli/commands/status.js';
+import { findPostgres } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
-import { findPostgres } from '../../src/testbed/find-postgres.js';
 import type { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { auditWrites, createWritesTable, overlapOf, Writer } from '../../src/testbed/writer.js';

@@ -1,6 +1,6 @@
 /** What a case of the fault suite measured, as a line of the file that docs/faults.md is made from. */
 import { appendFileSync } from 'node:fs';
-import type { ReasonCode } from '../../src/core/reasons.js';
+import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { type Acknowledged, overlapOf } from '../../src/testbed/writer.js';
 import { pgkeeper } from './command-line.js';
 import { parsed } from './outcomes.js';

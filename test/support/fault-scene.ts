@@ -6,7 +6,7 @@
 import { cpSync, existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Forecast } from '../../src/cli/forecast.js';
+import type { Forecast } from '../../src/cli/cluster/forecast.js';
 import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { endEverythingIn } from '../../src/testbed/leftovers.js';
 import { until } from '../../src/testbed/until.js';

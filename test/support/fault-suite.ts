@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import type { ReasonCode } from '../../src/core/reasons.js';
-import { isRecurring } from '../../src/core/turn.js';
+import { isRecurring } from '../../src/core/links/turn.js';
+import type { ReasonCode } from '../../src/core/model/reasons.js';
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import {
@@ -152,7 +152,7 @@ async function untilTold(
 }
 
 /**
- * What comes in each round of an outage is told some times only (core/turn.ts), in an earlier case of this scene perhaps: then
+ * What comes in each round of an outage is told some times only (core/links/turn.ts), in an earlier case of this scene perhaps: then
  * the worker's own log must have it of this case.
  */
 function expectedOf(scene: FaultScene, expected: Expected): Expected {

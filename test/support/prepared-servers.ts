@@ -8,8 +8,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } 
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { migrationsFolder } from '../../src/postgres/migrations.js';
+import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster } from '../../src/testbed/cluster.js';
-import type { PostgresInstallation } from '../../src/testbed/find-postgres.js';
 import { grantsFile } from '../../src/testbed/grants.js';
 import type { TestServer } from '../../src/testbed/server.js';
 

@@ -1,9 +1,9 @@
 /** A master and a standby without workers. They change roles by pg_promote and `pgkeeper rejoin`. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
+import { findPostgres } from '../../src/process/find-postgres.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
-import { findPostgres } from '../../src/testbed/find-postgres.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';

@@ -1,7 +1,7 @@
 /** One worker's kept session to one real server, command by command: what it answers, or how the session ended. */
 import assert from 'node:assert/strict';
-import type { Command, Heed } from '../../src/core/effects.js';
-import type { Answer, KeeperEvent } from '../../src/core/events.js';
+import type { Command, Heed } from '../../src/core/model/effects.js';
+import type { Answer, KeeperEvent } from '../../src/core/model/events.js';
 import { PostgresVoterSessions } from '../../src/postgres/voter-sessions.js';
 
 const deadlineMs = 20_000;

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../src/core/election/new-master.js';
-import { ownLink } from '../../src/core/links.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import type { SyncChange } from '../../src/core/master-state.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
-import { holdAgain } from '../../src/core/sync/altered-names.js';
-import { newTurn } from '../../src/core/turn.js';
-import { holdNames } from '../../src/core/types.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { ownLink } from '../../src/core/links/links.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import type { SyncChange } from '../../src/core/model/master-state.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import { holdNames } from '../../src/core/model/types.js';
+import { holdAgain } from '../../src/core/replication/altered-names.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 const wish = 'ANY 1 (n2)';

@@ -4,9 +4,9 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
-import { comesBackFenced } from '../../src/core/plan.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import { comesBackFenced } from '../../src/core/model/plan.js';
 import { forgetBoot, keptInBoot, rememberBoot } from '../../src/process/boot-mark.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 

@@ -1,9 +1,9 @@
 /** What `check` concludes when a server refuses those who would have to stream from it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { judgeFollowing, type Refusal } from '../../src/cli/check/check-following.js';
-import { linesOf, withRefusals } from '../../src/cli/explain.js';
-import { forecastOf } from '../../src/cli/forecast.js';
+import { forecastOf } from '../../src/cli/cluster/forecast.js';
+import { judgeFollowing, type Refusal } from '../../src/cli/commands/check/following.js';
+import { linesOf, withRefusals } from '../../src/cli/commands/explain.js';
 import { clusterOf } from '../support/cluster-looks.js';
 
 const refusal: Refusal = {

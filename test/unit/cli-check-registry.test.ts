@@ -1,8 +1,8 @@
 /** What `check` concludes where node_info and the row the workers decide by differ. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findingsOfCluster } from '../../src/cli/check/check-cluster.js';
-import type { RegisteredNode } from '../../src/cli/server-look.js';
+import type { RegisteredNode } from '../../src/cli/cluster/server-poll.js';
+import { findingsOfCluster } from '../../src/cli/commands/check/cluster.js';
 import { clusterOf } from '../support/cluster-looks.js';
 
 /** Texts and mends about the registry when node_info has these rows. */

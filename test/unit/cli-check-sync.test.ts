@@ -1,9 +1,9 @@
 /** What `check` says of the synchronous set. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { syncFindings } from '../../src/cli/check/check-sync.js';
-import type { Registry } from '../../src/core/types.js';
-import { holdNames } from '../../src/core/types.js';
+import { syncFindings } from '../../src/cli/commands/check/sync.js';
+import type { Registry } from '../../src/core/model/types.js';
+import { holdNames } from '../../src/core/model/types.js';
 import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../support/cluster-looks.js';
 
 function found(of: Partial<Registry>, changes: Readonly<Record<string, NodeChanges>> = {}): string {

@@ -1,10 +1,10 @@
 /** What `check` says where the workers cannot be told apart on the voters, a standby may be counted twice, or commits cannot be held. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commitFindings } from '../../src/cli/check/check-commits.js';
-import { slotFindings } from '../../src/cli/check/check-slots.js';
-import { traceFindings } from '../../src/cli/check/check-traces.js';
-import type { Finding } from '../../src/cli/check/finding.js';
+import { commitFindings } from '../../src/cli/commands/check/commits.js';
+import type { Finding } from '../../src/cli/commands/check/finding.js';
+import { slotFindings } from '../../src/cli/commands/check/slots.js';
+import { traceFindings } from '../../src/cli/commands/check/traces.js';
 import { clusterOf, factsOfServer, goodSettings, voterOf } from '../support/cluster-looks.js';
 
 const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };

@@ -8,7 +8,7 @@ import {
   type ServerUnit,
   shownUnit,
   unitInCgroup,
-} from '../../src/cli/check/check-unit.js';
+} from '../../src/cli/commands/check/unit.js';
 
 const debian = 'postgresql@15-main.service';
 const data = '/var/lib/postgresql/15/main';

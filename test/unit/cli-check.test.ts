@@ -1,12 +1,12 @@
 /** What `check` concludes from the facts of a server and of a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findingsOfCluster } from '../../src/cli/check/check-cluster.js';
-import type { Reach, ServerContext, ServerFacts } from '../../src/cli/check/check-facts.js';
-import { forecastFindings } from '../../src/cli/check/check-forecast.js';
-import { reportLines, settingRows } from '../../src/cli/check/check-report.js';
-import { findingsOfServer } from '../../src/cli/check/check-server.js';
-import { about, type Finding } from '../../src/cli/check/finding.js';
+import { findingsOfCluster } from '../../src/cli/commands/check/cluster.js';
+import type { Reach, ServerContext, ServerFacts } from '../../src/cli/commands/check/facts.js';
+import { about, type Finding } from '../../src/cli/commands/check/finding.js';
+import { forecastFindings } from '../../src/cli/commands/check/forecast.js';
+import { reportLines, settingRows } from '../../src/cli/commands/check/report.js';
+import { findingsOfServer } from '../../src/cli/commands/check/server.js';
 import { judge } from '../../src/settings/check.js';
 import { mergeEntries } from '../../src/settings/sources.js';
 import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../support/cluster-looks.js';

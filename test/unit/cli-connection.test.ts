@@ -1,11 +1,11 @@
 /** Connection flags, PG* variables and conninfo in one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { conninfoOf, conninfoProblem } from '../../src/cli/connection-options.js';
-import { CommandFailure } from '../../src/cli/exit-codes.js';
-import { failureText } from '../../src/cli/failure-text.js';
-import { hostsOf } from '../../src/cli/session.js';
-import { sqlFailure } from '../../src/cli/sql-failure.js';
+import { conninfoOf, conninfoProblem } from '../../src/cli/connection/connection-options.js';
+import { failureText } from '../../src/cli/connection/failure-text.js';
+import { hostsOf } from '../../src/cli/connection/session.js';
+import { sqlFailure } from '../../src/cli/connection/sql-failure.js';
+import { CommandFailure } from '../../src/cli/terminal/exit-codes.js';
 import { targetOf } from '../../src/postgres/connect.js';
 
 test("psql's flags become a conninfo", () => {

@@ -1,10 +1,10 @@
 /** What `explain` foresees from looks at the nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { linesOf } from '../../src/cli/explain.js';
-import { outlookOf } from '../../src/cli/failover.js';
-import { type Forecast, forecastOf, outageLines } from '../../src/cli/forecast.js';
-import { parseLsn } from '../../src/core/lsn.js';
+import { type Forecast, forecastOf, outageLines } from '../../src/cli/cluster/forecast.js';
+import { linesOf } from '../../src/cli/commands/explain.js';
+import { outlookOf } from '../../src/cli/commands/failover.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
 import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../support/cluster-looks.js';
 
 test('with equal data the node named first in synchronous_standby_names would be promoted', () => {

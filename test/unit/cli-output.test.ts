@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { counted, formatBytes, tableLines, wrapped } from '../../src/cli/output.js';
+import { counted, formatBytes, tableLines, wrapped } from '../../src/cli/terminal/output.js';
 import { environment, program } from '../support/command-line.js';
 import { type Row, ScriptedServer } from '../support/scripted-server.js';
 

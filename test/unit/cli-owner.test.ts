@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ownerHint, serverOwner, strangersHint, userNameOf } from '../../src/cli/server-owner.js';
-import { unreachable } from '../../src/cli/session.js';
+import { ownerHint, serverOwner, strangersHint, userNameOf } from '../../src/cli/connection/server-owner.js';
+import { unreachable } from '../../src/cli/connection/session.js';
 
 const nowhere = { host: '/nowhere', port: 5432, user: 'root' };
 

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import { CommandFailure } from '../../src/cli/exit-codes.js';
-import { lookFromAnywhere } from '../../src/cli/server-down.js';
+import { lookFromAnywhere } from '../../src/cli/cluster/server-down.js';
+import { CommandFailure } from '../../src/cli/terminal/exit-codes.js';
 import { claimDataDirectory, workerRuns } from '../../src/process/single-worker.js';
 import { freePort } from '../../src/testbed/free-port.js';
 

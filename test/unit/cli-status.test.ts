@@ -1,10 +1,10 @@
 /** What `status` makes of looks at the nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isSameNode } from '../../src/cli/cluster-look.js';
-import { forecastOf } from '../../src/cli/forecast.js';
-import { statusLines, statusOf } from '../../src/cli/status.js';
-import { parseLsn } from '../../src/core/lsn.js';
+import { isSameNode } from '../../src/cli/cluster/cluster-poll.js';
+import { forecastOf } from '../../src/cli/cluster/forecast.js';
+import { statusLines, statusOf } from '../../src/cli/commands/status.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
 import { clusterOf, gone, voterOf } from '../support/cluster-looks.js';
 
 test('a healthy cluster is shown as interface.md promises it', () => {

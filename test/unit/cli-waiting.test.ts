@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type pg from 'pg';
-import { lendWord } from '../../src/cli/failover.js';
-import { waitForVote } from '../../src/cli/nodes.js';
-import { untilFinished } from '../../src/cli/switchover.js';
+import { lendWord } from '../../src/cli/commands/failover.js';
+import { waitForVote } from '../../src/cli/commands/nodes.js';
+import { untilFinished } from '../../src/cli/commands/switchover/switchover.js';
 import { openClient } from '../../src/postgres/connect.js';
 import { until } from '../../src/testbed/until.js';
 import { start } from '../support/command-line.js';

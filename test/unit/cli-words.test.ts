@@ -4,13 +4,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { inCommandWords } from '../../src/cli/command-words.js';
-import { CommandFailure } from '../../src/cli/exit-codes.js';
-import { missingVotes } from '../../src/cli/node-plan.js';
-import { notOnStandby } from '../../src/cli/on-master.js';
-import { Refusals } from '../../src/cli/refusals.js';
-import { sqlFailure } from '../../src/cli/sql-failure.js';
-import { saidOnce } from '../../src/cli/switchover.js';
+import { notOnStandby } from '../../src/cli/cluster/on-master.js';
+import { missingVotes } from '../../src/cli/commands/node-plan.js';
+import { saidOnce } from '../../src/cli/commands/switchover/switchover.js';
+import { sqlFailure } from '../../src/cli/connection/sql-failure.js';
+import { inCommandWords } from '../../src/cli/terminal/command-advice.js';
+import { CommandFailure } from '../../src/cli/terminal/exit-codes.js';
+import { Refusals } from '../../src/cli/terminal/refusals.js';
 import { clusterOf, gone, voterOf } from '../support/cluster-looks.js';
 
 const translations: readonly (readonly [said: string, told: string])[] = [

@@ -2,11 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { formatConninfo, maskConninfo, parseConninfo, withKeywords } from '../../src/core/conninfo.js';
-import { registeredConninfoProblem } from '../../src/core/conninfo-rules.js';
-import { formatLsn, parseLsn } from '../../src/core/lsn.js';
-import { ballotOf, ballotText, originOf, toldOrigins } from '../../src/core/votes/ballot.js';
-import { fencedConninfo, followConninfo, nowhereConninfo } from '../../src/core/watch/following.js';
+import { fencedConninfo, followConninfo, nowhereConninfo } from '../../src/core/detection/following.js';
+import {
+  formatConninfo,
+  maskConninfo,
+  parseConninfo,
+  withKeywords,
+} from '../../src/core/formats/conninfo.js';
+import { registeredConninfoProblem } from '../../src/core/formats/conninfo-rules.js';
+import { formatLsn, parseLsn } from '../../src/core/formats/lsn.js';
+import { ballotOf, ballotText, originOf, toldOrigins } from '../../src/core/history/ballot.js';
 
 function keywords(text: string): Readonly<Record<string, string>> {
   const parsed = parseConninfo(text);

@@ -1,11 +1,11 @@
 /** When a master whose disk accepts no write is replaced, and when it is left running. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper, newLink } from '../../src/core/new-keeper.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import { newKeeper, newLink } from '../../src/core/model/new-keeper.js';
+import { failoverTimeMs, type Registry } from '../../src/core/model/types.js';
 import { ingestDiskStall } from '../../src/core/own-server/disk-stall.js';
-import { newTurn } from '../../src/core/turn.js';
-import { failoverTimeMs, type Registry } from '../../src/core/types.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 const T = failoverTimeMs(settingsOfN1);

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { isWarning, type ReasonCode, reasons } from '../../src/core/reasons.js';
+import { isWarning, type ReasonCode, reasons } from '../../src/core/model/reasons.js';
 import { definitions } from '../../src/settings/settings.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));

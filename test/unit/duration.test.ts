@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { formatDuration, parseDuration } from '../../src/core/duration.js';
+import { formatDuration, parseDuration } from '../../src/text/duration.js';
 
 function ms(text: string): number | string {
   const parsed = parseDuration(text);

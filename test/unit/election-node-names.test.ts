@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { mayHaveLeftRecovery, startElection } from '../../src/core/election/election-round.js';
 import { freezeOne } from '../../src/core/election/freeze-node.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper, newLink } from '../../src/core/new-keeper.js';
-import { newTurn } from '../../src/core/turn.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import { newKeeper, newLink } from '../../src/core/model/new-keeper.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 for (const name of ['promote', 'stopped', 'rivals']) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
-import { isSignOfLife } from '../../src/core/types.js';
+import { isSignOfLife } from '../../src/core/model/types.js';
 import { ConninfoError, classifyFailure, speaksProtocol } from '../../src/postgres/failure.js';
 import { linkFailureOf } from '../../src/postgres/link-failure.js';
 

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { findPostgres } from '../../src/testbed/find-postgres.js';
+import { findPostgres } from '../../src/process/find-postgres.js';
 
 test('root is told what to do about programs in a folder that nobody else may enter', (context) => {
   if (process.getuid?.() !== 0) return context.skip('root only: everybody else runs PostgreSQL himself');

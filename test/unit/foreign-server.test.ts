@@ -1,12 +1,12 @@
 /** Another server under the conninfo of a node: told once, and again when it is yet another one or the right one was there between. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ingestLink } from '../../src/core/links.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper, newLink } from '../../src/core/new-keeper.js';
-import { sentence } from '../../src/core/reasons.js';
-import { newTurn } from '../../src/core/turn.js';
-import type { Observation } from '../../src/core/types.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { ingestLink } from '../../src/core/links/links.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import { newKeeper, newLink } from '../../src/core/model/new-keeper.js';
+import { sentence } from '../../src/core/model/reasons.js';
+import type { Observation } from '../../src/core/model/types.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 const registry = rowOf(3, 'n1');

@@ -4,11 +4,11 @@ import { test } from 'node:test';
 import { enterPhase, startElection } from '../../src/core/election/election-round.js';
 import { newMaster } from '../../src/core/election/new-master.js';
 import { type GuardOrder, guardOrder } from '../../src/core/guard-deadline.js';
-import { newKeeper, newLink } from '../../src/core/new-keeper.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import { newKeeper, newLink } from '../../src/core/model/new-keeper.js';
+import type { Keeper, Role } from '../../src/core/model/state.js';
+import type { Registry } from '../../src/core/model/types.js';
 import { enterStandby } from '../../src/core/own-server/own-server.js';
-import type { Keeper, Role } from '../../src/core/state.js';
-import { newTurn } from '../../src/core/turn.js';
-import type { Registry } from '../../src/core/types.js';
 import { settingsOfN1 } from '../support/core-state.js';
 
 const renewedAt = 100_000;

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdMeanwhile, startElection } from '../../src/core/election/election-round.js';
-import { noLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
+import { noLsn } from '../../src/core/formats/lsn.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
 import { step } from '../../src/core/step.js';
-import { newTurn } from '../../src/core/turn.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 /** What a claim of n1 sets there, a master whose row says so much of synchronous replication. */

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import { formatLsn, parseLsn } from '../../src/core/lsn.js';
+import { formatLsn, parseLsn } from '../../src/core/formats/lsn.js';
 import { missingFrom } from '../../src/process/copy/wal-files.js';
 
 const segmentBytes = 1024 ** 2;

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
-import { addressOf } from '../../src/core/watch/suspicion.js';
+import { addressOf } from '../../src/core/detection/suspicion.js';
 import { defaultSocketFolder, wholeConninfo } from '../../src/postgres/node-address.js';
 import { type RegistryJson, registryOf } from '../../src/postgres/observation.js';
 

@@ -1,8 +1,8 @@
 /** Timelines of one number, where no row of the candidate tells of its own (I17). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseLsn } from '../../src/core/lsn.js';
-import { isOtherHistory } from '../../src/core/ranking.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { isOtherHistory } from '../../src/core/history/ranking.js';
 import { look, rowOf } from '../support/core-state.js';
 
 const first = { timeline: 1, id: 'first' };

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../src/core/election/new-master.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import type { Registry } from '../../src/core/model/types.js';
 import { decideMaster } from '../../src/core/roles/master.js';
 import { step } from '../../src/core/step.js';
-import { newTurn } from '../../src/core/turn.js';
-import type { Registry } from '../../src/core/types.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 /** A master of epoch 3 with its own vote, beside whom `newest` is the newest row that it has seen anywhere. */

@@ -1,13 +1,13 @@
 /** An election whose own session is a new one, without the vote (I5). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Effect } from '../../src/core/effects.js';
 import { decideElection } from '../../src/core/election/election.js';
 import { startElection } from '../../src/core/election/election-round.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import type { Effect } from '../../src/core/model/effects.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
 import { step } from '../../src/core/step.js';
-import { newTurn } from '../../src/core/turn.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 /** What n1 does next, when it is to stream a difference from n2 and has the votes of those. */

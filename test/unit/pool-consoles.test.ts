@@ -1,7 +1,7 @@
 /** What the worker says to the consoles of PgBouncers, whatever becomes of the network meanwhile. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import type { KeeperEvent } from '../../src/core/events.js';
+import type { KeeperEvent } from '../../src/core/model/events.js';
 import { examineConsole, PgBouncerPools } from '../../src/postgres/pools.js';
 import { until } from '../../src/testbed/until.js';
 import { type Answer, ScriptedServer } from '../support/scripted-server.js';

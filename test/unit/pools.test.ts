@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../src/core/election/new-master.js';
-import type { KeeperEvent } from '../../src/core/events.js';
-import { decideHandover, ingestHandover } from '../../src/core/handover/handover.js';
-import { pausePools, watchPools } from '../../src/core/handover/pools.js';
-import type { Handover, Master } from '../../src/core/master-state.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
-import type { Keeper } from '../../src/core/state.js';
-import { newTurn, type Turn } from '../../src/core/turn.js';
-import type { CoreSettings, Observation, OpenRequest, Registry } from '../../src/core/types.js';
+import { newTurn, type Turn } from '../../src/core/links/turn.js';
+import type { KeeperEvent } from '../../src/core/model/events.js';
+import type { Handover, Master } from '../../src/core/model/master-state.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import type { Keeper } from '../../src/core/model/state.js';
+import type { CoreSettings, Observation, OpenRequest, Registry } from '../../src/core/model/types.js';
+import { pausePools, watchPools } from '../../src/core/switchover/pools.js';
+import { decideHandover, ingestHandover } from '../../src/core/switchover/switchover.js';
 
 const settings: CoreSettings = {
   name: 'n1',

@@ -1,9 +1,9 @@
 /** Who goes first in an election. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseLsn } from '../../src/core/lsn.js';
-import { candidateOf, rank } from '../../src/core/ranking.js';
-import type { Observation } from '../../src/core/types.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { candidateOf, rank } from '../../src/core/history/ranking.js';
+import type { Observation } from '../../src/core/model/types.js';
 import { look, rowOf } from '../support/core-state.js';
 
 const registry = { ...rowOf(1, 'n0'), promotions: [{ timeline: 2, id: 'p1' }] };

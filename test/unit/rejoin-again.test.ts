@@ -1,16 +1,16 @@
 /** After a rejoin that failed: what is done again, and what is never done to data that are whole. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RejoinMode } from '../../src/core/effects.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newTurn } from '../../src/core/links/turn.js';
+import type { RejoinMode } from '../../src/core/model/effects.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import type { Keeper, Link } from '../../src/core/model/state.js';
+import type { ReplicationRow } from '../../src/core/model/types.js';
 import { decideDown, enterStandby, ingestDown } from '../../src/core/own-server/own-server.js';
 import { enterRejoin } from '../../src/core/own-server/rejoin.js';
 import { comeBack } from '../../src/core/roles/coming-back.js';
-import type { Keeper, Link } from '../../src/core/state.js';
 import { step } from '../../src/core/step.js';
-import { newTurn } from '../../src/core/turn.js';
-import type { ReplicationRow } from '../../src/core/types.js';
 import { rejoinServer } from '../../src/process/rejoin-server.js';
 import type { ServerControl } from '../../src/process/server-control.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';

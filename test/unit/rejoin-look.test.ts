@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { comesUpFenced, nextStep, ownPast } from '../../src/cli/rejoin-look.js';
+import { comesUpFenced, nextStep, ownPast } from '../../src/cli/commands/rejoin/polls.js';
 import { registry } from '../support/cluster-looks.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-rejoin-'));

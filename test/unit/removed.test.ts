@@ -1,10 +1,10 @@
 /** A node that was removed and whose worker runs on: its server belongs to somebody else by now. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import type { Observation } from '../../src/core/model/types.js';
 import { step } from '../../src/core/step.js';
-import type { Observation } from '../../src/core/types.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 
 /** Whom the worker of a node that is not registered looks at. */

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../src/core/election/new-master.js';
-import type { Answer } from '../../src/core/events.js';
-import { newKeeper, newLink } from '../../src/core/new-keeper.js';
-import type { Keeper, Link } from '../../src/core/state.js';
+import { hasLease, lapseVotes } from '../../src/core/lease/lease.js';
+import { newTurn, send } from '../../src/core/links/turn.js';
+import type { Answer } from '../../src/core/model/events.js';
+import { newKeeper, newLink } from '../../src/core/model/new-keeper.js';
+import type { Keeper, Link } from '../../src/core/model/state.js';
+import type { Registry } from '../../src/core/model/types.js';
 import { step } from '../../src/core/step.js';
-import { newTurn, send } from '../../src/core/turn.js';
-import type { Registry } from '../../src/core/types.js';
-import { hasLease, lapseVotes } from '../../src/core/votes/lease.js';
 import { settingsOfN1 } from '../support/core-state.js';
 
 const names = ['n1', 'n2', 'n3'];

@@ -1,9 +1,14 @@
 /** Names of the keeper's replication slots, and what is to be done about them on one server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Lsn } from '../../src/core/lsn.js';
-import { isManagedSlot, slotNameOf } from '../../src/core/slots/slot-names.js';
-import { type OwnSlotLook, planSlots, type Slot, type SlotLook } from '../../src/core/slots/slot-plan.js';
+import type { Lsn } from '../../src/core/formats/lsn.js';
+import { isManagedSlot, slotNameOf } from '../../src/core/formats/slot-names.js';
+import {
+  type OwnSlotLook,
+  planSlots,
+  type Slot,
+  type SlotLook,
+} from '../../src/core/replication/slot-plan.js';
 
 const lsn = (value: number) => BigInt(value) as Lsn;
 

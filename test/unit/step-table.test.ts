@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { newMaster } from '../../src/core/election/new-master.js';
-import type { KeeperEvent } from '../../src/core/events.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { hasLease, leaseUntil } from '../../src/core/lease/lease.js';
+import type { KeeperEvent } from '../../src/core/model/events.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import type { Keeper } from '../../src/core/model/state.js';
+import { failoverTimeMs, type Observation, type Registry } from '../../src/core/model/types.js';
 import { enterStandby } from '../../src/core/own-server/own-server.js';
-import type { Keeper } from '../../src/core/state.js';
 import { step } from '../../src/core/step.js';
-import { failoverTimeMs, type Observation, type Registry } from '../../src/core/types.js';
-import { hasLease, leaseUntil } from '../../src/core/votes/lease.js';
 import { look, settingsOfN1 } from '../support/core-state.js';
 
 const voters = ['n1', 'n2', 'n3'].map((name, seqno) => ({

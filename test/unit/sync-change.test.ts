@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../src/core/election/new-master.js';
-import type { Answer } from '../../src/core/events.js';
-import { ownLink } from '../../src/core/links.js';
-import { parseLsn } from '../../src/core/lsn.js';
-import type { SyncChange, Wish } from '../../src/core/master-state.js';
-import { newKeeper } from '../../src/core/new-keeper.js';
-import { ingestSyncChange, isStuck, walkSyncChange } from '../../src/core/sync/sync-change.js';
-import { newTurn, send } from '../../src/core/turn.js';
-import { holdNames } from '../../src/core/types.js';
+import { parseLsn } from '../../src/core/formats/lsn.js';
+import { ownLink } from '../../src/core/links/links.js';
+import { newTurn, send } from '../../src/core/links/turn.js';
+import type { Answer } from '../../src/core/model/events.js';
+import type { SyncChange, Wish } from '../../src/core/model/master-state.js';
+import { newKeeper } from '../../src/core/model/new-keeper.js';
+import { holdNames } from '../../src/core/model/types.js';
+import { ingestSyncChange, isStuck, walkSyncChange } from '../../src/core/replication/sync-change.js';
 import { lockTimeoutMs } from '../../src/postgres/voter-sessions.js';
 import { look, rowOf, settingsOfN1 } from '../support/core-state.js';
 

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { SyncRow } from '../../src/core/effects.js';
-import type { Wish } from '../../src/core/master-state.js';
-import { desiredSync, isSameSync, nextSyncStep, resolveWish } from '../../src/core/sync/sync-plan.js';
+import type { SyncRow } from '../../src/core/model/effects.js';
+import type { Wish } from '../../src/core/model/master-state.js';
+import { desiredSync, isSameSync, nextSyncStep, resolveWish } from '../../src/core/replication/sync-plan.js';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const voters = nodes.map((name, i) => ({

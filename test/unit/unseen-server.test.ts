@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type pg from 'pg';
-import { isSeen } from '../../src/cli/unseen-server.js';
+import { isSeen } from '../../src/cli/connection/unseen-server.js';
 
 const dataDirectory = mkdtempSync(join(tmpdir(), 'pgkeeper-unseen-'));
 after(() => rmSync(dataDirectory, { recursive: true }));

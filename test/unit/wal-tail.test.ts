@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import type { Lsn } from '../../src/core/lsn.js';
+import type { Lsn } from '../../src/core/formats/lsn.js';
 import { WalTail } from '../../src/process/wal-tail.js';
 
 const fileBytes = 1024 * 1024;

@@ -1,14 +1,21 @@
 /** First phase of an election: read everybody reachable, and find out whether this node goes first. */
 
-import type { Election } from '../election-state.js';
-import { linkOf, observe, ownLink, seenSince, votersOf } from '../links.js';
-import { forbidsPromotion } from '../plan.js';
-import { candidateOf, describeRanking, divergedObjection, isSettled, objectionTo, rank } from '../ranking.js';
-import type { Keeper } from '../state.js';
-import { due, isIdle, note, randomBetween, send, type Turn } from '../turn.js';
-import { pollDeadlineMs, type Registry } from '../types.js';
-import { neededVotes, ownYouthMs } from '../votes/lease.js';
-import { isSameVoter } from '../votes/same-voter.js';
+import {
+  candidateOf,
+  describeRanking,
+  divergedObjection,
+  isSettled,
+  objectionTo,
+  rank,
+} from '../history/ranking.js';
+import { isSameVoter } from '../history/same-voter.js';
+import { neededVotes, ownYouthMs } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import { forbidsPromotion } from '../model/plan.js';
+import type { Keeper } from '../model/state.js';
+import { pollDeadlineMs, type Registry } from '../model/types.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
 
 /** How long a lower-ranked candidate lets each better one go first: an undisturbed election takes about half of it. */

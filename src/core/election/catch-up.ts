@@ -1,13 +1,20 @@
 /** A held node has more than the candidate: it goes first if it can, else the candidate streams the difference from it. */
 
-import type { Election } from '../election-state.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
-import { formatLsn } from '../lsn.js';
-import { compareWal, isOtherHistory, isRowless, isSettled, logEndOf, originsFrom } from '../ranking.js';
-import type { Keeper, Link } from '../state.js';
-import { due, note, randomBetween, send, type Turn } from '../turn.js';
-import { ballotText } from '../votes/ballot.js';
-import { followConninfo, mustStopFirst } from '../watch/following.js';
+import { followConninfo, mustStopFirst } from '../detection/following.js';
+import { formatLsn } from '../formats/lsn.js';
+import { ballotText } from '../history/ballot.js';
+import {
+  compareWal,
+  isOtherHistory,
+  isRowless,
+  isSettled,
+  logEndOf,
+  originsFrom,
+} from '../history/ranking.js';
+import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import type { Keeper, Link } from '../model/state.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
 import { followersStopped } from './stopping.js';
 

@@ -1,14 +1,14 @@
 /** One round of an election: how it begins, changes its phase, is given up, and what of it may be believed. */
 
-import type { Election, ElectionPhase } from '../election-state.js';
-import { linkOf, ownLink, seenSince } from '../links.js';
+import { isPointedAt } from '../detection/following.js';
+import { streamsFrom } from '../detection/suspicion.js';
+import { heldVoters, releaseVotes } from '../lease/lease.js';
+import { linkOf, ownLink, seenSince } from '../links/links.js';
+import { due, note, send, type Turn, wake } from '../links/turn.js';
+import type { Election, ElectionPhase } from '../model/election-state.js';
+import type { Keeper, Link } from '../model/state.js';
+import { failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
 import { enterStandby, retire } from '../own-server/own-server.js';
-import type { Keeper, Link } from '../state.js';
-import { due, note, send, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
-import { heldVoters, releaseVotes } from '../votes/lease.js';
-import { isPointedAt } from '../watch/following.js';
-import { streamsFrom } from '../watch/suspicion.js';
 
 /** Where a mistake in the files keeps it from taking effect each try takes a second of the only session there. */
 const holdEveryMs = 5000;

@@ -6,16 +6,16 @@
  *                \-> catch-up -/            claim: no promote; with all votes and nothing newer: straight to master
  */
 
-import type { Election } from '../election-state.js';
-import type { KeeperEvent } from '../events.js';
-import { ownLink } from '../links.js';
+import { watchVoters } from '../detection/polling.js';
+import { releaseVotes } from '../lease/lease.js';
+import { isPausedMaster, mayGoOn } from '../lease/pause.js';
+import { ownLink } from '../links/links.js';
+import { due, note, send, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import type { KeeperEvent } from '../model/events.js';
+import type { Arrived, Keeper, Link } from '../model/state.js';
+import { holdNames } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
-import { isPausedMaster, mayGoOn } from '../pause.js';
-import type { Arrived, Keeper, Link } from '../state.js';
-import { due, note, send, type Turn } from '../turn.js';
-import { holdNames } from '../types.js';
-import { releaseVotes } from '../votes/lease.js';
-import { watchVoters } from '../watch/looking.js';
 import { walkGather } from './candidacy.js';
 import { walkCatchUp } from './catch-up.js';
 import {

@@ -3,15 +3,15 @@
  * another history gets the ballot alone, a writable leftover is held.
  */
 
-import type { Election } from '../election-state.js';
-import { linkOf, observe, ownLink } from '../links.js';
-import { isOtherHistory, isSettled, originsToKeep, unfinishedOf } from '../ranking.js';
-import type { Keeper, Link } from '../state.js';
-import { send, type Turn } from '../turn.js';
-import { holdNames, type Observation, type Voter } from '../types.js';
-import { ballotText, type Origin } from '../votes/ballot.js';
-import { followConninfo, mustStopFirst, nowhereConninfo } from '../watch/following.js';
-import { addressOf } from '../watch/suspicion.js';
+import { followConninfo, mustStopFirst, nowhereConninfo } from '../detection/following.js';
+import { addressOf } from '../detection/suspicion.js';
+import { ballotText, type Origin } from '../history/ballot.js';
+import { isOtherHistory, isSettled, originsToKeep, unfinishedOf } from '../history/ranking.js';
+import { linkOf, observe, ownLink } from '../links/links.js';
+import { send, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import type { Keeper, Link } from '../model/state.js';
+import { holdNames, type Observation, type Voter } from '../model/types.js';
 import { isFrozen } from './election-round.js';
 import { hasComeToRest, helpReplay, mayShowTooLittle, stopFirst } from './stopping.js';
 

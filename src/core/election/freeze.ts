@@ -3,11 +3,8 @@
  * acknowledged commit could be missing. Nothing here can be undone by an old decision: all goes through vote sessions.
  */
 
-import type { Election } from '../election-state.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
-import { formatLsn } from '../lsn.js';
-import { hasOwnWal } from '../own-wal.js';
-import { forbidsPromotion } from '../plan.js';
+import { formatLsn } from '../formats/lsn.js';
+import { hasOwnWal } from '../history/own-wal.js';
 import {
   compareWal,
   forksBefore,
@@ -17,15 +14,18 @@ import {
   type LogEnd,
   logEndOf,
   restriction,
-} from '../ranking.js';
-import type { Arrived, Keeper, Link } from '../state.js';
-import { mayHaveMissedBranch } from '../sync/archive-readers.js';
-import { isKnownToFollow, isOnEarlierTimeline } from '../sync/earlier-timeline.js';
-import { isServed } from '../sync/established.js';
-import { due, note, randomBetween, send, type Turn } from '../turn.js';
-import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../types.js';
-import { heldVoters, isForced, neededVotes } from '../votes/lease.js';
-import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../votes/witness.js';
+} from '../history/ranking.js';
+import { heldVoters, isForced, neededVotes } from '../lease/lease.js';
+import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../lease/witness.js';
+import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import { forbidsPromotion } from '../model/plan.js';
+import type { Arrived, Keeper, Link } from '../model/state.js';
+import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../model/types.js';
+import { mayHaveMissedBranch } from '../replication/archive-readers.js';
+import { isKnownToFollow, isOnEarlierTimeline } from '../replication/earlier-timeline.js';
+import { isServed } from '../replication/established.js';
 import { standsAside } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {

@@ -2,11 +2,12 @@
  * The former master stands in for every member of R, because it has all that it acknowledged (I11). That is false
  * if it came back as a standby from a backup. It shows only until it has caught up, so it is remembered for the epoch.
  */
-import { masterLink, seenSince } from '../links.js';
-import { hasOwnWal } from '../own-wal.js';
-import { isRowless } from '../ranking.js';
-import type { Keeper } from '../state.js';
-import type { Observation } from '../types.js';
+
+import { hasOwnWal } from '../history/own-wal.js';
+import { isRowless } from '../history/ranking.js';
+import { masterLink, seenSince } from '../links/links.js';
+import type { Keeper } from '../model/state.js';
+import type { Observation } from '../model/types.js';
 
 /** `standby` has replayed WAL of `former` that `former` lacks, though it has read all that is on its disk. */
 export function showsLostWal(former: Observation, standby: Observation): boolean {

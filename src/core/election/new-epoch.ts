@@ -2,24 +2,31 @@
  * The first act of an epoch: its row with R and k, on a majority and on k members, only then the real names. Until then
  * nothing is acknowledged while sync is wished.
  */
-import type { Command, SyncRow } from '../effects.js';
-import type { Election } from '../election-state.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
-import type { Lsn } from '../lsn.js';
-import type { Wish } from '../master-state.js';
-import { mustBeRemade } from '../ranking.js';
-import { outvotedBy } from '../roles/tending.js';
-import type { Keeper } from '../state.js';
-import { mayHaveMissedBranch, watchArchiveReaders } from '../sync/archive-readers.js';
-import { isConfirmed } from '../sync/confirmation.js';
-import { isOnEarlierTimeline } from '../sync/earlier-timeline.js';
-import { awaitFlush, canEstablish, flushedBy, isEstablished, unableBoundMs } from '../sync/established.js';
-import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../sync/sync-plan.js';
-import { due, note, send, type Turn } from '../turn.js';
-import { compareRegistry, failoverTimeMs, holdNames, type Registry, type Voter } from '../types.js';
-import { canSpare, heldVoters, letLeave, tryVotes } from '../votes/lease.js';
-import { rowInForce, tellWitnesses } from '../votes/witness.js';
-import { streamsFrom } from '../watch/suspicion.js';
+
+import { streamsFrom } from '../detection/suspicion.js';
+import type { Lsn } from '../formats/lsn.js';
+import { mustBeRemade } from '../history/ranking.js';
+import { canSpare, heldVoters, letLeave, tryVotes } from '../lease/lease.js';
+import { rowInForce, tellWitnesses } from '../lease/witness.js';
+import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { due, note, send, type Turn } from '../links/turn.js';
+import type { Command, SyncRow } from '../model/effects.js';
+import type { Election } from '../model/election-state.js';
+import type { Wish } from '../model/master-state.js';
+import type { Keeper } from '../model/state.js';
+import { compareRegistry, failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
+import { mayHaveMissedBranch, watchArchiveReaders } from '../replication/archive-readers.js';
+import { isConfirmed } from '../replication/confirmation.js';
+import { isOnEarlierTimeline } from '../replication/earlier-timeline.js';
+import {
+  awaitFlush,
+  canEstablish,
+  flushedBy,
+  isEstablished,
+  unableBoundMs,
+} from '../replication/established.js';
+import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../replication/sync-plan.js';
+import { outvotedBy } from '../roles/reconcile-standbys.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { won } from './new-master.js';
 import { stopLostBranches } from './stopping.js';

@@ -1,12 +1,12 @@
 /** What a master knows when it has just become one. */
 
-import type { Election } from '../election-state.js';
-import { noLsn } from '../lsn.js';
-import type { Master } from '../master-state.js';
-import { isPaused } from '../plan.js';
-import type { Keeper } from '../state.js';
-import { describeSync } from '../sync/sync-plan.js';
-import { note, type Turn } from '../turn.js';
+import { noLsn } from '../formats/lsn.js';
+import { note, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import type { Master } from '../model/master-state.js';
+import { isPaused } from '../model/plan.js';
+import type { Keeper } from '../model/state.js';
+import { describeSync } from '../replication/sync-plan.js';
 
 export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string | null | undefined): Master {
   const streamingAt = new Map<string, number>();

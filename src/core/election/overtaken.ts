@@ -1,12 +1,13 @@
 /** Promotions that no row tells of, as the master of before meets them: they never got one, or its voters have lost theirs. */
-import { linkOf, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
-import { hasOwnWal } from '../own-wal.js';
-import { hasNewerQuorums, isLostPromotion, isRowless, isSettled } from '../ranking.js';
-import type { Keeper } from '../state.js';
-import { compareRegistry, type Observation, type Registry, type Voter } from '../types.js';
-import { heldVoters, neededVotes } from '../votes/lease.js';
-import { remembers, rowInForce } from '../votes/witness.js';
-import { isPointedAt } from '../watch/following.js';
+
+import { isPointedAt } from '../detection/following.js';
+import { hasOwnWal } from '../history/own-wal.js';
+import { hasNewerQuorums, isLostPromotion, isRowless, isSettled } from '../history/ranking.js';
+import { heldVoters, neededVotes } from '../lease/lease.js';
+import { remembers, rowInForce } from '../lease/witness.js';
+import { linkOf, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import type { Keeper } from '../model/state.js';
+import { compareRegistry, type Observation, type Registry, type Voter } from '../model/types.js';
 
 /**
  * Has that node followed such a promotion, and is this one the master of the row in force, with its data? With sync wished nothing was

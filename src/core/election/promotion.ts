@@ -3,24 +3,24 @@
  * until it is established, only then the real names. After pg_promote was sent there is no way back but fencing.
  */
 
-import type { Election, ElectionPhase } from '../election-state.js';
-import type { KeeperEvent } from '../events.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
-import { formatLsn } from '../lsn.js';
+import { nowhereConninfo } from '../detection/following.js';
+import { formatLsn } from '../formats/lsn.js';
+import { ballotText, type Origin } from '../history/ballot.js';
+import { unfinishedOf } from '../history/ranking.js';
+import { hasLease, heldVoters, neededVotes } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { wasHeldAt } from '../links/renewal.js';
+import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
+import type { Election, ElectionPhase } from '../model/election-state.js';
+import type { KeeperEvent } from '../model/events.js';
+import { isHandedTo } from '../model/plan.js';
+import type { Arrived, Keeper } from '../model/state.js';
+import { holdNames, type Observation } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
-import { isHandedTo } from '../plan.js';
-import { unfinishedOf } from '../ranking.js';
-import type { Arrived, Keeper } from '../state.js';
-import { due, isIdle, note, randomBetween, send, type Turn } from '../turn.js';
-import { holdNames, type Observation } from '../types.js';
-import { ballotText, type Origin } from '../votes/ballot.js';
-import { hasLease, heldVoters, neededVotes } from '../votes/lease.js';
-import { wasHeldAt } from '../votes/renewal.js';
-import { nowhereConninfo } from '../watch/following.js';
 import { abandon, enterPhase, isFrozen } from './election-round.js';
+import { isLossAccepted } from './failover-request.js';
 import { keepWaiting, mayWait, walkEpoch, walkEstablish, walkNames, willSync } from './new-epoch.js';
 import { won } from './new-master.js';
-import { isLossAccepted } from './operator-word.js';
 import { hasLetGo } from './voting.js';
 
 /**

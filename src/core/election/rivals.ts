@@ -4,16 +4,16 @@
  * master's. One that met a row that wishes sync acknowledges nothing before its own row is on a majority, and that row is seen.
  */
 
-import type { Election } from '../election-state.js';
-import { everybody, linkOf, votersOf } from '../links.js';
-import { isAskedToPromote, isRowless } from '../ranking.js';
-import type { Arrived, Keeper, Link } from '../state.js';
-import { due, note, type Turn } from '../turn.js';
-import type { Registry, Voter } from '../types.js';
-import { ballotOf } from '../votes/ballot.js';
-import { hasResigned, heldLinks, heldVoters, leaseOverAt } from '../votes/lease.js';
-import { followsNobody, isPointedAt } from '../watch/following.js';
-import { watchVoters } from '../watch/looking.js';
+import { followsNobody, isPointedAt } from '../detection/following.js';
+import { watchVoters } from '../detection/polling.js';
+import { ballotOf } from '../history/ballot.js';
+import { isAskedToPromote, isRowless } from '../history/ranking.js';
+import { hasResigned, heldLinks, heldVoters, leaseOverAt } from '../lease/lease.js';
+import { everybody, linkOf, votersOf } from '../links/links.js';
+import { due, note, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import type { Arrived, Keeper, Link } from '../model/state.js';
+import type { Registry, Voter } from '../model/types.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
 
 /** The votes are kept meanwhile. */

@@ -3,23 +3,23 @@
  * in between it would pass off as of the new election, and so would whoever follows it.
  */
 
-import type { Election } from '../election-state.js';
-import { linkOf, observe, ownLink, seenSince } from '../links.js';
-import type { Lsn } from '../lsn.js';
-import { hasOwnWal } from '../own-wal.js';
-import { forksBefore, isOtherHistory, isSettled } from '../ranking.js';
-import type { Keeper, Link } from '../state.js';
-import { mayConfirmFalsely } from '../sync/earlier-timeline.js';
-import { due, note, randomBetween, send, type Turn } from '../turn.js';
-import type { Observation, Voter } from '../types.js';
-import { heldVoters, isNewlyHeld } from '../votes/lease.js';
 import {
   followsNobody,
   hasOpenBallot,
   isStopped,
   mustStopFirst,
   stoppedConninfo,
-} from '../watch/following.js';
+} from '../detection/following.js';
+import type { Lsn } from '../formats/lsn.js';
+import { hasOwnWal } from '../history/own-wal.js';
+import { forksBefore, isOtherHistory, isSettled } from '../history/ranking.js';
+import { heldVoters, isNewlyHeld } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince } from '../links/links.js';
+import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import type { Keeper, Link } from '../model/state.js';
+import type { Observation, Voter } from '../model/types.js';
+import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
 import { abandon, isUnderHold, meetsSync } from './election-round.js';
 import { isUnfinishedAhead } from './overtaken.js';
 

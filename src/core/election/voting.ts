@@ -1,12 +1,7 @@
 /** Second phase of an election: a majority of the votes, the own one included, or nothing. */
 
-import type { Election } from '../election-state.js';
-import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links.js';
-import { isHandedTo } from '../plan.js';
-import { isAskedToPromote, mustBeRemade } from '../ranking.js';
-import type { Keeper } from '../state.js';
-import { due, note, randomBetween, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, pollDeadlineMs, type Voter } from '../types.js';
+import { watchVoters } from '../detection/polling.js';
+import { isAskedToPromote, mustBeRemade } from '../history/ranking.js';
 import {
   hasResigned,
   heldVoters,
@@ -15,9 +10,14 @@ import {
   neededVotes,
   resignationsOf,
   tryVotes,
-} from '../votes/lease.js';
-import { isNoticeGoing } from '../votes/notice.js';
-import { watchVoters } from '../watch/looking.js';
+} from '../lease/lease.js';
+import { isNoticeGoing } from '../lease/notice.js';
+import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { due, note, randomBetween, type Turn, wake } from '../links/turn.js';
+import type { Election } from '../model/election-state.js';
+import { isHandedTo } from '../model/plan.js';
+import type { Keeper } from '../model/state.js';
+import { failoverTimeMs, pollDeadlineMs, type Voter } from '../model/types.js';
 import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 

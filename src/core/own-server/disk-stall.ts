@@ -2,14 +2,15 @@
  * The local disk accepts no write. Such a master still answers polls and renews its lease while no commit returns,
  * so nothing else would replace it.
  */
-import type { KeeperEvent } from '../events.js';
-import { linkOf, ownLink, votersOf } from '../links.js';
-import { isLeftAlone } from '../pause.js';
-import { objectionTo, restriction } from '../ranking.js';
-import type { Arrived, Keeper } from '../state.js';
-import { note, type Turn } from '../turn.js';
-import { failoverTimeMs, type Registry } from '../types.js';
-import { neededVotes } from '../votes/lease.js';
+
+import { objectionTo, restriction } from '../history/ranking.js';
+import { neededVotes } from '../lease/lease.js';
+import { isLeftAlone } from '../lease/pause.js';
+import { linkOf, ownLink, votersOf } from '../links/links.js';
+import { note, type Turn } from '../links/turn.js';
+import type { KeeperEvent } from '../model/events.js';
+import type { Arrived, Keeper } from '../model/state.js';
+import { failoverTimeMs, type Registry } from '../model/types.js';
 import { retire } from './own-server.js';
 
 type Stall = Extract<KeeperEvent, { kind: 'disk-stalled' }>;

@@ -1,8 +1,8 @@
 /** A dead server that its people look after: its worker starts nothing and brings nothing back, in maintenance and in a pause. */
-import { isPausedMaster } from '../pause.js';
-import { handoverIn, isInMaintenance } from '../plan.js';
-import type { Keeper, Role } from '../state.js';
-import { due, note, type Turn } from '../turn.js';
+import { isPausedMaster } from '../lease/pause.js';
+import { due, note, type Turn } from '../links/turn.js';
+import { handoverIn, isInMaintenance } from '../model/plan.js';
+import type { Keeper, Role } from '../model/state.js';
 
 const lookAgainMs = 500;
 

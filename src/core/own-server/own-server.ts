@@ -3,22 +3,22 @@
  * decided here never needs a write on any server.
  */
 
-import type { KeeperEvent } from '../events.js';
+import { watchWithoutServer } from '../detection/polling.js';
+import { isAskedToPromote } from '../history/ranking.js';
+import { votesAnotherByItsName } from '../history/same-voter.js';
+import { hasLease, heldVoters, neededVotes, releaseVotes } from '../lease/lease.js';
+import { isLeftAlone } from '../lease/pause.js';
+import { endSession, livingMaster, ownLink, votersOf } from '../links/links.js';
+import { due, note, type Turn } from '../links/turn.js';
+import type { KeeperEvent } from '../model/events.js';
+import type { Keeper, Role } from '../model/state.js';
+import { failoverTimeMs, holdNames, pollDeadlineMs } from '../model/types.js';
 import {
   decideHandoverStop,
   type HandoverStep,
   ingestHandoverStop,
   isHandingOver,
-} from '../handover/handover-stop.js';
-import { endSession, livingMaster, ownLink, votersOf } from '../links.js';
-import { isLeftAlone } from '../pause.js';
-import { isAskedToPromote } from '../ranking.js';
-import type { Keeper, Role } from '../state.js';
-import { due, note, type Turn } from '../turn.js';
-import { failoverTimeMs, holdNames, pollDeadlineMs } from '../types.js';
-import { hasLease, heldVoters, neededVotes, releaseVotes } from '../votes/lease.js';
-import { votesAnotherByItsName } from '../votes/same-voter.js';
-import { watchWithoutServer } from '../watch/looking.js';
+} from '../switchover/switchover-stop.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
 import { enterRejoin, growingPauseMs, lookAnew } from './rejoin.js';
 

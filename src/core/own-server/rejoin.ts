@@ -1,15 +1,15 @@
 /** The own server is brought back to the master's history: tried anew after growing pauses, what it loses is told. */
 
-import type { RejoinMode } from '../effects.js';
-import type { KeeperEvent, LostWal } from '../events.js';
-import { linkOf, ownLink, voterNamed } from '../links.js';
-import type { ReasonRecord } from '../reasons.js';
-import type { Keeper, Link, Role } from '../state.js';
-import { due, note, type Turn } from '../turn.js';
-import { isOnThisHistory } from '../types.js';
-import { ballotText } from '../votes/ballot.js';
-import { followConninfo } from '../watch/following.js';
-import { watchWithoutServer } from '../watch/looking.js';
+import { followConninfo } from '../detection/following.js';
+import { watchWithoutServer } from '../detection/polling.js';
+import { ballotText } from '../history/ballot.js';
+import { linkOf, ownLink, voterNamed } from '../links/links.js';
+import { due, note, type Turn } from '../links/turn.js';
+import type { RejoinMode } from '../model/effects.js';
+import type { KeeperEvent, LostWal } from '../model/events.js';
+import type { ReasonRecord } from '../model/reasons.js';
+import type { Keeper, Link, Role } from '../model/state.js';
+import { isOnThisHistory } from '../model/types.js';
 
 type Rejoining = Extract<Role, { kind: 'rejoining' }>;
 

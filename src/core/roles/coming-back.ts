@@ -1,17 +1,17 @@
 /** How a standby that is fenced, on a lost branch or stuck gets behind the master again. */
 
-import type { RejoinMode } from '../effects.js';
-import { linkOf, observe, ownLink, seenSince, votersOf } from '../links.js';
+import { followsNobody, isPointedAt } from '../detection/following.js';
+import { streamsFrom } from '../detection/suspicion.js';
+import { isOtherHistory, isSettled, mustBeRemade } from '../history/ranking.js';
+import { neededVotes, ownYouthMs, releaseVotes } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { due, note, type Turn } from '../links/turn.js';
+import type { RejoinMode } from '../model/effects.js';
+import type { Keeper, Link, Standby } from '../model/state.js';
+import { holdNames, type Observation, type Voter } from '../model/types.js';
 import { enterRejoin } from '../own-server/rejoin.js';
-import { isOtherHistory, isSettled, mustBeRemade } from '../ranking.js';
-import type { Keeper, Link, Standby } from '../state.js';
-import { mayNeverSettle } from '../sync/archive-readers.js';
-import { isServed } from '../sync/established.js';
-import { due, note, type Turn } from '../turn.js';
-import { holdNames, type Observation, type Voter } from '../types.js';
-import { neededVotes, ownYouthMs, releaseVotes } from '../votes/lease.js';
-import { followsNobody, isPointedAt } from '../watch/following.js';
-import { streamsFrom } from '../watch/suspicion.js';
+import { mayNeverSettle } from '../replication/archive-readers.js';
+import { isServed } from '../replication/established.js';
 import { endWrongReceiver, followsDeadEnd, hasLeftSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
 

@@ -1,15 +1,15 @@
 /** How a standby's own worker takes it away from its source: with the own vote in hand, and until the stream is over. */
 
+import { followsNobody, isPointedAt, nowhereConninfo } from '../detection/following.js';
+import { streamsFrom } from '../detection/suspicion.js';
 import { hasComeToRest, noteNotStopped, stoppedLookMs } from '../election/stopping.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links.js';
-import { isLostBranch, isRowless, isSettled, originsToKeep } from '../ranking.js';
-import type { Keeper, Standby } from '../state.js';
-import { due, send, type Turn } from '../turn.js';
-import type { Observation } from '../types.js';
-import { ballotText } from '../votes/ballot.js';
-import { isVoteGood, ownYouthMs, tryVotes } from '../votes/lease.js';
-import { followsNobody, isPointedAt, nowhereConninfo } from '../watch/following.js';
-import { streamsFrom } from '../watch/suspicion.js';
+import { ballotText } from '../history/ballot.js';
+import { isLostBranch, isRowless, isSettled, originsToKeep } from '../history/ranking.js';
+import { isVoteGood, ownYouthMs, tryVotes } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { due, send, type Turn } from '../links/turn.js';
+import type { Keeper, Standby } from '../model/state.js';
+import type { Observation } from '../model/types.js';
 
 /** Where the files have a mistake it takes no effect. */
 const leaveAgainMs = 1000;

@@ -3,33 +3,11 @@
  * majority. The synchronous set is master-sync.ts, membership is membership.ts.
  */
 
+import { isPointedAt } from '../detection/following.js';
+import { streamsFrom } from '../detection/suspicion.js';
 import { claimUnderHold, enterReclaim, startElection } from '../election/election-round.js';
 import { letOthersLeave } from '../election/new-epoch.js';
-import type { KeeperEvent } from '../events.js';
-import { decideHandover, ingestHandover } from '../handover/handover.js';
-import {
-  everybody,
-  heartbeatMs,
-  linkOf,
-  observe,
-  ownLink,
-  seenSince,
-  voterNamed,
-  votersOf,
-} from '../links.js';
-import type { Master } from '../master-state.js';
-import { knowsOwnRow } from '../own-row.js';
-import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
-import { endPause, goesOnPaused, isLeftAlone } from '../pause.js';
-import { isInMaintenance } from '../plan.js';
-import { isOtherHistory, isSettled } from '../ranking.js';
-import type { Arrived, Keeper, Link } from '../state.js';
-import { mayNeverSettle, watchArchiveReaders } from '../sync/archive-readers.js';
-import { mayWitnessesHave, trackEstablished } from '../sync/established.js';
-import { decideSync, ingestSync } from '../sync/master-sync.js';
-import { isStuck } from '../sync/sync-change.js';
-import { due, note, send, type Turn, wake } from '../turn.js';
-import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../types.js';
+import { isOtherHistory, isSettled } from '../history/ranking.js';
 import {
   canSpare,
   heldVoters,
@@ -39,12 +17,34 @@ import {
   neededVotes,
   releaseVotes,
   tryVotes,
-} from '../votes/lease.js';
-import { tellWitnesses } from '../votes/witness.js';
-import { isPointedAt } from '../watch/following.js';
-import { streamsFrom } from '../watch/suspicion.js';
-import { decideMembership, ingestMembership } from './membership.js';
-import { isLeftOver, isOutvoted, outvotedBy, tend } from './tending.js';
+} from '../lease/lease.js';
+import { endPause, goesOnPaused, isLeftAlone } from '../lease/pause.js';
+import { tellWitnesses } from '../lease/witness.js';
+import {
+  everybody,
+  heartbeatMs,
+  linkOf,
+  observe,
+  ownLink,
+  seenSince,
+  voterNamed,
+  votersOf,
+} from '../links/links.js';
+import { knowsOwnRow } from '../links/local-cluster-state.js';
+import { due, note, send, type Turn, wake } from '../links/turn.js';
+import type { KeeperEvent } from '../model/events.js';
+import type { Master } from '../model/master-state.js';
+import { isInMaintenance } from '../model/plan.js';
+import type { Arrived, Keeper, Link } from '../model/state.js';
+import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
+import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
+import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
+import { mayWitnessesHave, trackEstablished } from '../replication/established.js';
+import { decideSync, ingestSync } from '../replication/master-sync.js';
+import { decideMembership, ingestMembership } from '../replication/membership.js';
+import { isStuck } from '../replication/sync-change.js';
+import { decideHandover, ingestHandover } from '../switchover/switchover.js';
+import { isLeftOver, isOutvoted, outvotedBy, tend } from './reconcile-standbys.js';
 
 /** How often the master looks at its own server: this is how soon a lost or returned standby is noticed. */
 function ownLookMs(k: Keeper): number {

@@ -1,8 +1,8 @@
 /** Does the master still have the WAL that this standby needs next? Where it does not, only a fresh copy helps. */
 
-import type { Arrived, Keeper, Link, Standby } from '../state.js';
-import { due, isIdle, send, type Turn } from '../turn.js';
-import type { Observation } from '../types.js';
+import { due, isIdle, send, type Turn } from '../links/turn.js';
+import type { Arrived, Keeper, Link, Standby } from '../model/state.js';
+import type { Observation } from '../model/types.js';
 
 /** restore_command may fetch from an archive what the master has removed: then the position moves within this time. */
 const archiveBoundMs = 15_000;

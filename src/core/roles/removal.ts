@@ -1,13 +1,13 @@
 /** A node that is in the registry no more, or whose registry is gone: its worker lets go, unless its server may write beside a master. */
 import { mayHaveLeftRecovery } from '../election/election-round.js';
-import { everybody, linkOf, ownLink, votersOf } from '../links.js';
+import { toldOrigins } from '../history/ballot.js';
+import { isRowless, promised } from '../history/ranking.js';
+import { neededVotes, releaseVotes } from '../lease/lease.js';
+import { everybody, linkOf, ownLink, votersOf } from '../links/links.js';
+import { note, type Turn } from '../links/turn.js';
+import type { Arrived, Keeper } from '../model/state.js';
+import type { Observation } from '../model/types.js';
 import { enterDown, retire } from '../own-server/own-server.js';
-import { isRowless, promised } from '../ranking.js';
-import type { Arrived, Keeper } from '../state.js';
-import { note, type Turn } from '../turn.js';
-import type { Observation } from '../types.js';
-import { toldOrigins } from '../votes/ballot.js';
-import { neededVotes, releaseVotes } from '../votes/lease.js';
 import { isGone, isRegistered } from './starting.js';
 
 /** Who has not replayed that the registry is gone can be elected: until a majority has, a master goes on under its lease, and is fenced without. */

@@ -3,14 +3,15 @@
  * its standbys have filled already. It lacks acknowledged commits, and a standby that streams from it is corrupted.
  * Both sides compare WAL positions once for each start of the master's server.
  */
-import { observe, ownLink } from '../links.js';
-import { formatLsn } from '../lsn.js';
+
+import { formatLsn } from '../formats/lsn.js';
+import { hasOwnWal } from '../history/own-wal.js';
+import { isRowless } from '../history/ranking.js';
+import { observe, ownLink } from '../links/links.js';
+import { note, type Turn } from '../links/turn.js';
+import type { Keeper, Link, Standby } from '../model/state.js';
+import type { Observation } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
-import { hasOwnWal } from '../own-wal.js';
-import { isRowless } from '../ranking.js';
-import type { Keeper, Link, Standby } from '../state.js';
-import { note, type Turn } from '../turn.js';
-import type { Observation } from '../types.js';
 import { hasSource, leaveDeadEnd } from './leaving.js';
 
 /** The master's side: fences the local server if a standby has WAL of this master that the server lacks. */

@@ -1,7 +1,14 @@
 /** A standby's decisions: whom it hears, and when the master is gone. */
 
+import { followsNobody } from '../detection/following.js';
+import { watchVoters } from '../detection/polling.js';
+import { isMyTurn, isOutOfTurn, yieldsUntil } from '../detection/succession.js';
+import { judgeSuspicion, watchMaster } from '../detection/suspicion.js';
 import { startElection } from '../election/election-round.js';
-import { heedOperator, outdateLoss } from '../election/operator-word.js';
+import { heedOperator, outdateLoss } from '../election/failover-request.js';
+import { isAskedToPromote } from '../history/ranking.js';
+import { releaseVotes } from '../lease/lease.js';
+import { isTwoNodeAuto } from '../lease/two-nodes.js';
 import {
   linkOf,
   livingMaster,
@@ -11,22 +18,15 @@ import {
   seenSince,
   voterNamed,
   votersOf,
-} from '../links.js';
+} from '../links/links.js';
+import { due, note, send, type Turn } from '../links/turn.js';
+import { handoverIn, isInMaintenance, priorityOf } from '../model/plan.js';
+import type { Keeper, Standby } from '../model/state.js';
+import { failoverTimeMs, holdNames, type Observation } from '../model/types.js';
 import { enterDown } from '../own-server/own-server.js';
-import { handoverIn, isInMaintenance, priorityOf } from '../plan.js';
-import { isAskedToPromote } from '../ranking.js';
-import type { Keeper, Standby } from '../state.js';
-import { due, note, send, type Turn } from '../turn.js';
-import { failoverTimeMs, holdNames, type Observation } from '../types.js';
-import { releaseVotes } from '../votes/lease.js';
-import { isTwoNodeAuto } from '../votes/two-nodes.js';
-import { followsNobody } from '../watch/following.js';
-import { watchVoters } from '../watch/looking.js';
-import { isMyTurn, isOutOfTurn, yieldsUntil } from '../watch/succession.js';
-import { judgeSuspicion, watchMaster } from '../watch/suspicion.js';
+import { isVoter } from '../replication/membership.js';
 import { comeBack } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
-import { isVoter } from './membership.js';
 import { avoidRestoredMaster } from './restored-master.js';
 import { isGone } from './starting.js';
 

@@ -1,15 +1,15 @@
 /** What a worker is beside its server: found by looking, when it starts and whenever the server came back. */
 
+import { watchVoters } from '../detection/polling.js';
 import { claimUnderHold, startElection } from '../election/election-round.js';
 import { newMaster } from '../election/new-master.js';
-import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links.js';
+import { hasLease, releaseVotes } from '../lease/lease.js';
+import { isLeftAlone } from '../lease/pause.js';
+import { isPromiseSeen } from '../lease/witness.js';
+import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
+import { note, type Turn } from '../links/turn.js';
+import type { Keeper, Link } from '../model/state.js';
 import { enterDown, enterStandby, lapseWhileDown, mustFence } from '../own-server/own-server.js';
-import { isLeftAlone } from '../pause.js';
-import type { Keeper, Link } from '../state.js';
-import { note, type Turn } from '../turn.js';
-import { hasLease, releaseVotes } from '../votes/lease.js';
-import { isPromiseSeen } from '../votes/witness.js';
-import { watchVoters } from '../watch/looking.js';
 
 export function isRegistered(k: Keeper): boolean {
   return voterNamed(k, k.settings.name) !== undefined;

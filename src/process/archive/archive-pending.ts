@@ -8,8 +8,8 @@
 import { open, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { maskedMessageOf } from '../../core/error-text.js';
-import type { Note } from '../../core/reasons.js';
+import type { Note } from '../../core/model/reasons.js';
+import { maskedMessageOf } from '../../text/error-text.js';
 import { findSideFolder } from '../copy/side-folder.js';
 import type { PastTimeline } from '../copy/timelines.js';
 import { segmentStart } from '../copy/wal-files.js';

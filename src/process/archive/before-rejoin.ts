@@ -1,5 +1,5 @@
 /** What is done for the WAL archive before a former master starts as a standby, and before it is rewound. */
-import type { Note } from '../../core/reasons.js';
+import type { Note } from '../../core/model/reasons.js';
 import { readControlFile } from '../control-file.js';
 import { hex8, ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
 import { writtenSegments } from '../copy/wal-files.js';

@@ -7,8 +7,8 @@ import { accessSync, constants, existsSync, readdirSync, renameSync, rmSync } fr
 // Terabytes are removed without keeping the worker from its other work.
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { messageOf } from '../../core/error-text.js';
 import { targetOf } from '../../postgres/connect.js';
+import { messageOf } from '../../text/error-text.js';
 import { replaceFile } from '../configuration-change.js';
 import { removeStaleLocks } from '../start-traces.js';
 import { askSource, tryStreaming } from './copy-source.js';

@@ -6,9 +6,9 @@ import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
 // A gigabyte is copied, and removed, without keeping the worker from its other work.
 import { copyFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { messageOf } from '../../core/error-text.js';
-import type { LostWal } from '../../core/events.js';
-import { formatLsn, type Lsn } from '../../core/lsn.js';
+import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
+import type { LostWal } from '../../core/model/events.js';
+import { messageOf } from '../../text/error-text.js';
 import { replaceFile } from '../configuration-change.js';
 import { readControlFile } from '../control-file.js';
 import { makeFolder } from './kept-files.js';

@@ -2,7 +2,7 @@
  * Does a stopped server have other WAL than the master at a position that both have, by their timelines? A master
  * that was restored from a backup and started does. Timeline histories do not show it, so pg_rewind does not see it.
  */
-import type { Lsn } from '../../core/lsn.js';
+import type { Lsn } from '../../core/formats/lsn.js';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
 import { bytesAt } from '../bytes-at.js';
 import { readControlFile } from '../control-file.js';

@@ -5,9 +5,9 @@
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { messageOf } from '../../core/error-text.js';
-import { formatLsn, parseLsn } from '../../core/lsn.js';
+import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { targetOf } from '../../postgres/connect.js';
+import { messageOf } from '../../text/error-text.js';
 import { configuredArchive } from '../archive/archive-command.js';
 import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
 import { replaceFile } from '../configuration-change.js';

@@ -1,7 +1,7 @@
 /** Is there room for a second copy beside a data directory? */
 import { existsSync, statfsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { formatBytes } from '../../core/bytes.js';
+import { formatBytes } from '../../text/bytes.js';
 
 /** In words, with both sizes; null where there is enough, or nobody knows. */
 export function lackOfRoom(dataDirectory: string, neededBytes: number | null): string | null {

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { messageOf } from '../../core/error-text.js';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
 import { classifyFailure } from '../../postgres/failure.js';
+import { messageOf } from '../../text/error-text.js';
 import { postgresFolders } from './data-layout.js';
 
 const askBoundMs = 10_000;

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Lsn, parseLsn } from '../../core/lsn.js';
+import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
 
 /** A timeline that has ended, and where. */

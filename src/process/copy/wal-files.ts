@@ -1,7 +1,7 @@
 /** WAL as files: the names of segments, and which segments of pg_wal hold what. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Lsn } from '../../core/lsn.js';
+import type { Lsn } from '../../core/formats/lsn.js';
 import { bytesAt } from '../bytes-at.js';
 import { textOf } from '../text-of.js';
 import { hex8, parseHistory } from './timelines.js';

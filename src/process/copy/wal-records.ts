@@ -3,7 +3,7 @@
  * headers of pages and records are interpreted. Their layout is the same in versions 14 to 18.
  */
 import { open } from 'node:fs/promises';
-import type { Lsn } from '../../core/lsn.js';
+import type { Lsn } from '../../core/formats/lsn.js';
 import { lastPage, pageBytes, type Segment } from './wal-files.js';
 
 export interface WalContents {

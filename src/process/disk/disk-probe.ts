@@ -3,9 +3,9 @@
  * core and decides nothing.
  */
 import { stat } from 'node:fs/promises';
-import { formatBytes } from '../../core/bytes.js';
 import type { Emit } from '../../ports.js';
 import type { DiskTrouble } from '../../postgres/disk-notices.js';
+import { formatBytes } from '../../text/bytes.js';
 import { completedWrites } from './device-counters.js';
 import type { Disk, DiskPlace } from './disk.js';
 import { defaultSegmentBytes, freeBytes, segmentBytes } from './free-space.js';

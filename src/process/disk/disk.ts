@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { messageOf } from '../../core/error-text.js';
+import { messageOf } from '../../text/error-text.js';
 import { describeFailure, runProgram } from '../run-command.js';
 
 export type DiskPlace = 'data' | 'wal';

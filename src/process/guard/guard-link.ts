@@ -5,9 +5,9 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { connect, Socket } from 'node:net';
-import { messageOf } from '../../core/error-text.js';
 import type { GuardOrder } from '../../core/guard-deadline.js';
 import type { Guard } from '../../ports.js';
+import { messageOf } from '../../text/error-text.js';
 import { encodeOrder, type GuardMeeting, guardMeeting } from './guard-protocol.js';
 
 export interface GuardLinkOptions {

@@ -6,7 +6,7 @@ import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
-import { holdNames } from '../../core/types.js';
+import { holdNames } from '../../core/model/types.js';
 import { bareControl } from '../bare-control.js';
 import { tryToCreateFileInThread } from '../configuration-change.js';
 import { Disk } from '../disk/disk.js';

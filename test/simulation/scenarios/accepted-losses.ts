@@ -31,7 +31,7 @@ export const acceptedLosses: readonly Scenario[] = [
     },
     without: {
       rule: 'a loss is accepted until a master is seen again',
-      replacements: one('core/election/operator-word.js', ' && !k.isLossOutdated', ''),
+      replacements: one('core/election/failover-request.js', ' && !k.isLossOutdated', ''),
       shows: /^S[12]: /,
     },
   },

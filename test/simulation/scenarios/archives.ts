@@ -42,7 +42,7 @@ export const archives: readonly Scenario[] = [
         writeFor(stage, 'n2', 5);
         stage.expectNotDecided('epoch-established');
       }),
-    without: without('who may have missed the branch has flushed nothing', 'core/sync/established.js'),
+    without: without('who may have missed the branch has flushed nothing', 'core/replication/established.js'),
   },
   {
     name: 'I15 one member of the new R misses its branch',
@@ -101,7 +101,7 @@ export const archives: readonly Scenario[] = [
       rule: 'who may have missed the branch does not join R',
       // In the model it shows the timeline before, which keeps it out as well. A real one shows the new one.
       replacements: ['!mayHaveMissedBranch(k, name)', '!isOnEarlierTimeline(k, name)'].flatMap((rule) =>
-        one('core/sync/master-sync.js', rule, 'true'),
+        one('core/replication/master-sync.js', rule, 'true'),
       ),
       shows: /S2|S4/,
     },

@@ -98,7 +98,11 @@ const mustShow: Omit<Without, 'shows'> = {
 
 /** Promotions that were asked for, by the number of the timeline that was told. */
 const promisesOf = (isAhead: string) => [
-  ...one('core/ranking.js', 'promised(obs).length > 0', `promised(obs).some(({ timeline }) => ${isAhead})`),
+  ...one(
+    'core/history/ranking.js',
+    'promised(obs).length > 0',
+    `promised(obs).some(({ timeline }) => ${isAhead})`,
+  ),
   ...trustsAtOnce,
 ];
 
@@ -198,7 +202,7 @@ export const askedToPromote: readonly Scenario[] = [
     },
     without: {
       rule: 'who was asked to promote keeps the hold when it is removed',
-      replacements: one('core/roles/membership.js', '!isAskedToPromote(link.obs)', 'true'),
+      replacements: one('core/replication/membership.js', '!isAskedToPromote(link.obs)', 'true'),
       shows: /^S[123]: /,
     },
   },

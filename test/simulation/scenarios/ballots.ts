@@ -1,5 +1,5 @@
 /** Ballots that are left over from elections before, and what they could hide or be hidden by (I1, I7, I17). */
-import { ballotOf, ballotText } from '../../../src/core/votes/ballot.js';
+import { ballotOf, ballotText } from '../../../src/core/history/ballot.js';
 import { rowBelowBallot } from '../mutation.js';
 import { restartWorker, seemsDead, takesNobody, workerStartsServer, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
@@ -38,7 +38,7 @@ export const ballots: readonly Scenario[] = [
     },
     without: {
       rule: 'the ballot that was seen last is judged',
-      replacements: one('core/roles/tending.js', 'link.obsDoneAt > last.obsDoneAt', 'false'),
+      replacements: one('core/roles/reconcile-standbys.js', 'link.obsDoneAt > last.obsDoneAt', 'false'),
       shows: /S2/,
     },
   },

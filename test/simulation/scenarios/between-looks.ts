@@ -1,5 +1,5 @@
 /** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
-import { openRequest } from '../../../src/core/plan.js';
+import { openRequest } from '../../../src/core/model/plan.js';
 import { makesStandbyMaster } from './called-off.js';
 import { insistOnSwitchover, resetVotes, seemsDead, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
@@ -74,7 +74,7 @@ export const betweenLooks: readonly Scenario[] = [
       // That row would do.
       replacements: [
         ...silenceProves.replacements,
-        ...one('core/watch/signs-of-life.js', 'k.seenByPeerAt = k.now;', ';'),
+        ...one('core/links/signs-of-life.js', 'k.seenByPeerAt = k.now;', ';'),
       ],
     },
   },

@@ -1,6 +1,6 @@
 /** What befalls the cluster of a play: operators, a postmaster that hangs; and what it must bear meanwhile. */
-import { openRequest } from '../../../src/core/plan.js';
-import type { Registry, Voter } from '../../../src/core/types.js';
+import { openRequest } from '../../../src/core/model/plan.js';
+import type { Registry, Voter } from '../../../src/core/model/types.js';
 import { Connection } from '../network.js';
 import { withOpenRequest } from '../planned-work-model.js';
 import type { Recovery } from '../recovery.js';

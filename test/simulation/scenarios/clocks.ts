@@ -79,7 +79,7 @@ export const clocks: readonly Scenario[] = [
     without: {
       rule: 'the margin of a vote is that of its own time',
       replacements: one(
-        'core/votes/renewal.js',
+        'core/links/renewal.js',
         'Math.min(vote.ttlMs, settings.leaseTtlMs)',
         'settings.leaseTtlMs',
       ),

@@ -123,7 +123,11 @@ export const comingBack: readonly Scenario[] = [
     },
     without: {
       rule: 'a timeline with another promotion behind it is another history',
-      replacements: one('core/ranking.js', 'return obs.registry.promotionId !== expected;', 'return false;'),
+      replacements: one(
+        'core/history/ranking.js',
+        'return obs.registry.promotionId !== expected;',
+        'return false;',
+      ),
       shows: /^S5: |pg_rewind is not asked/,
     },
   },
@@ -273,7 +277,7 @@ export const comingBack: readonly Scenario[] = [
     without: {
       rule: 'a master waits for an answer on the session of a vote as long as the vote is good',
       replacements: one(
-        'core/turn.js',
+        'core/links/turn.js',
         ': Math.max(pollDeadlineMs(k.settings), patienceMs),',
         ': pollDeadlineMs(k.settings),',
       ),

@@ -1,5 +1,5 @@
 /** What the workers of a play decided, and what is done in the very moment of a decision. */
-import type { ReasonCode, ReasonRecord } from '../../../src/core/reasons.js';
+import type { ReasonCode, ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { Cluster } from '../cluster.js';
 
 export interface Decision {

@@ -1,6 +1,6 @@
 /** A master that others have replaced, or are about to, and what could let its commits go all the same (I6, I8, I13, I16, I19). */
 
-import { holdNames } from '../../../src/core/types.js';
+import { holdNames } from '../../../src/core/model/types.js';
 import { unconfirmed } from '../mutation.js';
 import {
   isFull,
@@ -122,7 +122,7 @@ export const deposed: readonly Scenario[] = [
     },
     without: {
       rule: 'only a standby leaves without the hold',
-      replacements: one('core/roles/membership.js', 'link?.obs?.inRecovery', 'link?.obs'),
+      replacements: one('core/replication/membership.js', 'link?.obs?.inRecovery', 'link?.obs'),
       shows: /S1|S2/,
     },
   },

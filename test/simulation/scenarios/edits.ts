@@ -22,7 +22,7 @@ function restartsBesideLaggards(stage: Stage, standbys: readonly string[], resta
 
 const forgetsNames = {
   rule: 'names of people do not give way to the hold where no row tells of sync',
-  replacements: one('core/sync/altered-names.js', "obs.names !== '' || ", ''),
+  replacements: one('core/replication/altered-names.js', "obs.names !== '' || ", ''),
   shows: /are in force|sync is on/,
 };
 
@@ -32,7 +32,7 @@ function setConninfo(stage: Stage, name: string, primaryConninfo: string): void 
   stage.resetStream(name);
 }
 
-const byAnyName = one('core/roles/tending.js', 'told === link.voter', 'true');
+const byAnyName = one('core/roles/reconcile-standbys.js', 'told === link.voter', 'true');
 
 export const edits: readonly Scenario[] = [
   {
@@ -99,7 +99,7 @@ export const edits: readonly Scenario[] = [
     },
     without: {
       rule: 'who streams under the name of another node is pointed anew, though that name is there',
-      replacements: one('core/roles/tending.js', 'told !== undefined', 'false'),
+      replacements: one('core/roles/reconcile-standbys.js', 'told !== undefined', 'false'),
       shows: /^S[24]: /,
     },
   },
@@ -117,7 +117,7 @@ export const edits: readonly Scenario[] = [
     },
     without: {
       rule: 'a server stays who it was until it is started anew',
-      replacements: one('core/foreign-server.js', 'link.recognised === obs.startedAt', 'false'),
+      replacements: one('core/history/foreign-server.js', 'link.recognised === obs.startedAt', 'false'),
       shows: /lease-lapsed|^L1: /,
     },
   },
@@ -134,7 +134,7 @@ export const edits: readonly Scenario[] = [
     without: {
       rule: '* stands for every registered node',
       replacements: one(
-        'core/sync/sync-plan.js',
+        'core/replication/sync-plan.js',
         'if (names.length === 0)',
         "if (names.includes('*')) return { kind: 'refused', why: '' };\n    if (names.length === 0)",
       ),

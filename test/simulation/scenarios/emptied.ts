@@ -69,19 +69,23 @@ function endsUnreplayedSync(stage: Stage, again?: () => void): void {
 
 const byNewestRowAlone = {
   rule: 'while a row is on its way no names ask for less than those before',
-  replacements: one('core/sync/altered-names.js', '!asksLess(k, obs)', 'true'),
+  replacements: one('core/replication/altered-names.js', '!asksLess(k, obs)', 'true'),
   shows: /^S[124]: /,
 };
 
 const byRowsThatShow = {
   rule: 'names that mean a voter may keep a promise, whatever rows show',
-  replacements: one('core/sync/altered-names.js', '!mayKeepPromise(k, before.value.names)', '!meetsSync(k)'),
+  replacements: one(
+    'core/replication/altered-names.js',
+    '!mayKeepPromise(k, before.value.names)',
+    '!meetsSync(k)',
+  ),
   shows: /^S1: /,
 };
 
 /** The core that leaves the names alone while a row is on its way. */
 export const withoutHoldAgain = one(
-  'core/sync/master-sync.js',
+  'core/replication/master-sync.js',
   '|| holdAgain(k, turn, m, obs, registry)',
   '',
 );
@@ -113,7 +117,7 @@ export const emptied: readonly Scenario[] = [
     without: {
       rule: 'names that mean no node are emptied only by a row that is established',
       replacements: one(
-        'core/sync/foreign-names.js',
+        'core/replication/foreign-names.js',
         'm.establishedVersion !== k.registry?.version',
         'false',
       ),
@@ -159,7 +163,11 @@ export const emptied: readonly Scenario[] = [
     play: (stage) => whileDegrading(stage, () => emptyWithoutWorker(stage)),
     without: {
       rule: 'names that a worker finds are judged by the rows of its voters',
-      replacements: one('core/sync/altered-names.js', 'return breaksRowOfVoter(k, obs)', 'return false'),
+      replacements: one(
+        'core/replication/altered-names.js',
+        'return breaksRowOfVoter(k, obs)',
+        'return false',
+      ),
       shows: /^S[24]: /,
     },
   },
@@ -180,7 +188,7 @@ export const emptied: readonly Scenario[] = [
     },
     without: {
       rule: 'a voter that has rows yet to replay may have any promise among them',
-      replacements: one('core/sync/altered-names.js', '!isSettled(look)', 'false'),
+      replacements: one('core/replication/altered-names.js', '!isSettled(look)', 'false'),
       shows: /^S[24]: /,
     },
   },
@@ -206,7 +214,7 @@ export const emptied: readonly Scenario[] = [
     },
     without: {
       rule: 'names that a worker finds give way to the hold while no majority shows its epoch',
-      replacements: one('core/sync/altered-names.js', 'ofEpoch.length < neededVotes(k)', 'false'),
+      replacements: one('core/replication/altered-names.js', 'ofEpoch.length < neededVotes(k)', 'false'),
       shows: /^S[24]: /,
     },
   },
@@ -277,7 +285,7 @@ export const emptied: readonly Scenario[] = [
     without: {
       rule: 'rows that are not replayed may wish sync though none that shows does',
       replacements: one(
-        'core/sync/altered-names.js',
+        'core/replication/altered-names.js',
         'if (isUnknown ||',
         'if ((isUnknown && meetsSync(k)) ||',
       ),
@@ -302,7 +310,7 @@ export const emptied: readonly Scenario[] = [
     },
     without: {
       rule: 'a voter that is out of sight may have any promise',
-      replacements: one('core/sync/altered-names.js', 'looks.length < votersOf(k).length', 'false'),
+      replacements: one('core/replication/altered-names.js', 'looks.length < votersOf(k).length', 'false'),
       shows: /^S[24]: /,
     },
   },

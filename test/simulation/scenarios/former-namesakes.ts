@@ -31,7 +31,7 @@ function replacesDeadMaster(stage: Stage): string {
 const resignsUntilItLeads = {
   rule: 'a worker does not resign once another server votes under its name',
   replacements: one(
-    'core/votes/resignation.js',
+    'core/resignation.js',
     '!votesAnotherByItsName(k)',
     '!(k.registry?.master === k.settings.name && votesAnotherByItsName(k))',
   ),

@@ -1,5 +1,5 @@
 /** A witness is replaced while a node is away, and its row is deleted as `del-witness` advises: for that node it is a voter still (I14, I23). */
-import type { Voter } from '../../../src/core/types.js';
+import type { Voter } from '../../../src/core/model/types.js';
 import { changeNodes, removeNode, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';

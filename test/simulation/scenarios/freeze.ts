@@ -6,7 +6,7 @@ import type { Stage } from './stage.js';
 
 const readToEndIgnored: readonly Replacement[] = [
   {
-    file: 'core/ranking.js',
+    file: 'core/history/ranking.js',
     find: 'return !obs.inRecovery || (obs.readToEnd && obs.replayed >= obs.received);',
     replace: 'return !obs.inRecovery || obs.replayed >= obs.received;',
   },
@@ -153,7 +153,7 @@ export const freeze: readonly Scenario[] = [
           find: 'if (own.obs === null || !isSettled(own.obs))',
           replace: 'if (own.obs === null)',
         },
-        { file: 'core/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
+        { file: 'core/history/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
       ],
       shows: /^S2: |becomes master/,
     },

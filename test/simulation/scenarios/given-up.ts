@@ -38,7 +38,7 @@ export const givenUp: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker resigns when its server is dead, not while it ends it',
-      replacements: one('core/votes/resignation.js', 'role.wasMaster ? false :', 'role.wasMaster ? true :'),
+      replacements: one('core/resignation.js', 'role.wasMaster ? false :', 'role.wasMaster ? true :'),
       shows: /^S[13]: |n1 is dead/,
     },
   },

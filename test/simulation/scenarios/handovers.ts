@@ -1,6 +1,6 @@
 /** Switchovers that somebody disturbs between the stop of the master and the votes of its target (I28). */
-import { openRequest, pauseOf } from '../../../src/core/plan.js';
-import type { Registry } from '../../../src/core/types.js';
+import { openRequest, pauseOf } from '../../../src/core/model/plan.js';
+import type { Registry } from '../../../src/core/model/types.js';
 import { withPriority } from '../planned-work-model.js';
 import { isStartedAsMaster, makesStandbyMaster } from './called-off.js';
 import { askSwitchover, insistOnSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
@@ -19,7 +19,7 @@ function workerDiesBeforeCut(stage: Stage): void {
 const pauseIsBelieved: Without = {
   rule: 'when a row goes out by which others may stand no pause counts until a later look',
   replacements: [
-    ...one('core/pause.js', 'k.pausedAt = inDoubt(k, k.registry.epoch)', ''),
+    ...one('core/lease/pause.js', 'k.pausedAt = inDoubt(k, k.registry.epoch)', ''),
     ...anyPause.replacements,
   ],
   shows: /S1/,
@@ -93,7 +93,7 @@ export const handovers: readonly Scenario[] = [
     without: {
       rule: 'a target that is about to stream again is waited for',
       replacements: one(
-        'core/handover/handover-target.js',
+        'core/switchover/switchover-target.js',
         '!late && isStreamOnItsWay(k, turn, obs, names, since)',
         'false',
       ),
@@ -117,7 +117,7 @@ export const handovers: readonly Scenario[] = [
       // The second one is for a worker that writes such a row, the first one for who is started after that.
       rule: 'a row that gives the place away is no pause for the master',
       replacements: [
-        ...one('core/pause.js', 'handoverIn(registry) !== null || ', ''),
+        ...one('core/lease/pause.js', 'handoverIn(registry) !== null || ', ''),
         ...pauseIsBelieved.replacements,
       ],
       shows: /S1/,
@@ -277,8 +277,8 @@ export const handovers: readonly Scenario[] = [
       rule: 'a pause that a worker has not seen before is in doubt',
       replacements: [
         ...anyPause.replacements,
-        ...one('core/pause.js', ' || k.pausedAt?.epoch !== epoch', ''),
-        ...one('core/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'k.pausedAt?.epoch !== epoch'),
+        ...one('core/lease/pause.js', ' || k.pausedAt?.epoch !== epoch', ''),
+        ...one('core/lease/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'k.pausedAt?.epoch !== epoch'),
       ],
       shows: /S1/,
     },
@@ -307,7 +307,7 @@ export const handovers: readonly Scenario[] = [
     },
     without: {
       rule: 'a pause in the place of a row in doubt counts',
-      replacements: one('core/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'false'),
+      replacements: one('core/lease/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'false'),
       shows: /n1 takes writes in the pause/,
     },
   },

@@ -30,7 +30,7 @@ export const heardMeanwhile: readonly Scenario[] = [
     play: healsInElection,
     without: {
       rule: 'a master that was given up is heard all the same',
-      replacements: one('core/watch/suspicion.js', 'k.forced?.before ?? k.registry', 'k.registry'),
+      replacements: one('core/detection/suspicion.js', 'k.forced?.before ?? k.registry', 'k.registry'),
       shows: /^S[12]: |decided promoting/,
     },
   },

@@ -25,7 +25,7 @@ export const lapsedWords: readonly Scenario[] = [
     },
     without: {
       rule: 'a master that a peer hears is seen',
-      replacements: one('core/election/operator-word.js', 'heardAt > word.since', 'false'),
+      replacements: one('core/election/failover-request.js', 'heardAt > word.since', 'false'),
       shows: /^S[12]: /,
     },
   },
@@ -56,7 +56,7 @@ export const lapsedWords: readonly Scenario[] = [
     },
     without: {
       rule: 'a silence counts only while the worker runs',
-      replacements: one('core/election/operator-word.js', 'k.awakeSince', 'k.startedAt'),
+      replacements: one('core/election/failover-request.js', 'k.awakeSince', 'k.startedAt'),
       shows: /^S[123]: /,
     },
   },

@@ -159,7 +159,7 @@ export const lastRow: readonly Scenario[] = [
     without: {
       rule: 'an epoch is kept only where its promise was seen to hold, with or without witnesses',
       replacements: one(
-        'core/votes/witness.js',
+        'core/lease/witness.js',
         'registry.syncMembers.filter(showsEpoch).length >= registry.syncNeeded',
         "votersOf(k).every(({ kind }) => kind === 'node')",
       ),

@@ -1,6 +1,6 @@
 /** Commits of the worker that are later than it thinks: one that goes on when its session is gone, one that waits for others. */
-import { openRequest } from '../../../src/core/plan.js';
-import type { ReasonCode } from '../../../src/core/reasons.js';
+import { openRequest } from '../../../src/core/model/plan.js';
+import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import { askSwitchover, comesBack, degrade, removeNodes, writeOften } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -95,7 +95,11 @@ export const lateCommits: readonly Scenario[] = [
       outlastsOwnVote(stage, 'sync-change');
       stage.writeThrough('n1');
     },
-    without: waitsForAnswer('core/sync/sync-change.js', 'change.sent && isIdle(link)', /n1 acknowledges/),
+    without: waitsForAnswer(
+      'core/replication/sync-change.js',
+      'change.sent && isIdle(link)',
+      /n1 acknowledges/,
+    ),
   },
   {
     name: 'I25 the same with the row of a switchover',
@@ -106,7 +110,11 @@ export const lateCommits: readonly Scenario[] = [
       outlastsOwnVote(stage, 'switchover-started');
       stage.until('the request is ended', () => openRequest(stage.row('n1')) === null);
     },
-    without: waitsForAnswer('core/handover/handover.js', 'h.sent && isIdle(ownLink(k))', /request is ended/),
+    without: waitsForAnswer(
+      'core/switchover/switchover.js',
+      'h.sent && isIdle(ownLink(k))',
+      /request is ended/,
+    ),
   },
   {
     name: 'I25 the same with the row that removes a voter',

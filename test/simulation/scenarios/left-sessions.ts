@@ -1,5 +1,5 @@
 /** Sync off: sessions without the lock that do not mean that their worker has let go: it has lost them, or has had the vote again since (I21). */
-import type { ReasonCode } from '../../../src/core/reasons.js';
+import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Cluster } from '../cluster.js';
 import { crashesForGood, leaveSession, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
@@ -142,7 +142,7 @@ export const leftSessions: readonly Scenario[] = [
       }),
     without: {
       rule: 'a vote that is given back is no resignation, and one that is gone from here counts no more',
-      replacements: [...one('core/votes/lease.js', 'resigns: k.resigns', 'resigns: true'), ...remembersLetGo],
+      replacements: [...one('core/lease/lease.js', 'resigns: k.resigns', 'resigns: true'), ...remembersLetGo],
       shows: /^S1: /,
     },
   },

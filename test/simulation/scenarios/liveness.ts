@@ -168,7 +168,7 @@ export const liveness: readonly Scenario[] = [
     without: {
       rule: 'only a receiver whose sender is the master counts',
       replacements: one(
-        'core/watch/suspicion.js',
+        'core/detection/suspicion.js',
         'if (k.now < until && streamsFrom(link.obs, master))',
         'if (k.now < until)',
       ),
@@ -189,7 +189,7 @@ export const liveness: readonly Scenario[] = [
     without: {
       rule: 'its last message must be younger than T',
       replacements: one(
-        'core/watch/suspicion.js',
+        'core/detection/suspicion.js',
         'if (k.now < until && streamsFrom(link.obs, master))',
         'if (streamsFrom(link.obs, master))',
       ),
@@ -232,7 +232,7 @@ export const liveness: readonly Scenario[] = [
     without: {
       rule: 'a session to every voter is open at all times',
       replacements: one(
-        'core/links.js',
+        'core/links/links.js',
         "if (link.session !== 'none')\n            continue;",
         "if (link.session !== 'none' || (k.role.kind !== 'electing' && k.role.kind !== 'master' && link.voter !== k.settings.name && link.voter !== k.registry?.master))\n            continue;",
       ),
@@ -264,7 +264,7 @@ export const liveness: readonly Scenario[] = [
     },
     without: {
       rule: 'a node that is to be removed is held behind the master without the hold',
-      replacements: one('core/roles/tending.js', 'leaves ? obs.names :', ''),
+      replacements: one('core/roles/reconcile-standbys.js', 'leaves ? obs.names :', ''),
       shows: /its names are set once/,
     },
   },

@@ -5,7 +5,7 @@ import type { Stage } from './stage.js';
 import type { Commit } from './streams.js';
 
 /** As if the timeline history file could not be read. Other rules must then keep such a node from leading. */
-export const forkUnknown = one('core/ranking.js', 'obs.forkedAt === undefined', 'true');
+export const forkUnknown = one('core/history/ranking.js', 'obs.forkedAt === undefined', 'true');
 
 /** The master is lost before it has taken n3 out of the synchronous set. Returns a commit that n3 lacks. */
 function promoteCutOffStandby(stage: Stage): Commit {

@@ -1,5 +1,5 @@
 /** Standbys that need WAL which the master has removed, and one that only seems to. */
-import { ballotText } from '../../../src/core/votes/ballot.js';
+import { ballotText } from '../../../src/core/history/ballot.js';
 import { removeWal } from '../process-faults.js';
 import type { Server } from '../server.js';
 import { killWorkerAndGuard } from './guards.js';
@@ -50,7 +50,7 @@ export const missingWal: readonly Scenario[] = [
     },
     without: {
       rule: 'the master takes the ballot of a failed election away also from who is pointed at it',
-      replacements: one('core/roles/tending.js', ' || isOutvoted(k, obs));', ');'),
+      replacements: one('core/roles/reconcile-standbys.js', ' || isOutvoted(k, obs));', ');'),
       shows: /n3 decides rejoined/,
     },
   },
@@ -111,7 +111,7 @@ export const missingWal: readonly Scenario[] = [
     },
     without: {
       rule: 'a master whose commits wait for nobody but a standby to be copied lets that one leave',
-      replacements: one('core/sync/sync-change.js', '&& isServed(k)', ''),
+      replacements: one('core/replication/sync-change.js', '&& isServed(k)', ''),
       shows: /n2 decides rejoined/,
     },
   },

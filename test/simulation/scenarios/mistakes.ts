@@ -138,7 +138,7 @@ export const mistakes: readonly Scenario[] = [
     },
     without: {
       rule: 'files that cannot be read are read for the first time when they are mended',
-      replacements: one('core/sync/master-sync.js', 'answer.readable ? file : undefined', 'file'),
+      replacements: one('core/replication/master-sync.js', 'answer.readable ? file : undefined', 'file'),
       shows: /sync is still wished/,
     },
   },
@@ -181,7 +181,7 @@ export const mistakes: readonly Scenario[] = [
     },
     without: {
       rule: 'a master whose files have a mistake does not hand over',
-      replacements: one('core/handover/handover-target.js', '!m.filesWork', 'false'),
+      replacements: one('core/switchover/switchover-target.js', '!m.filesWork', 'false'),
       shows: /n1 is master/,
     },
   },
@@ -203,7 +203,7 @@ export const mistakes: readonly Scenario[] = [
     },
     without: {
       rule: 'the synchronous set is not changed while no names take effect',
-      replacements: one('core/sync/master-sync.js', '!m.filesWork || ', ''),
+      replacements: one('core/replication/master-sync.js', '!m.filesWork || ', ''),
       shows: /^L1: /,
     },
   },

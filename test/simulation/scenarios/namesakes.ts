@@ -66,7 +66,7 @@ export function stopOldWorker(stage: Stage, host: string, primaryConninfo: strin
 
 const resignsAnyway = {
   rule: 'a worker does not resign for another server of its name',
-  replacements: one('core/votes/resignation.js', ' && !votesAnotherByItsName(k)', ''),
+  replacements: one('core/resignation.js', ' && !votesAnotherByItsName(k)', ''),
 };
 
 export const namesakes: readonly Scenario[] = [
@@ -114,7 +114,7 @@ export const namesakes: readonly Scenario[] = [
     },
     without: {
       rule: 'beside a dead server a worker is silent while another one leads under its name',
-      replacements: one('core/watch/looking.js', 'if (!leadsAnotherByItsName(k))', 'if (true)'),
+      replacements: one('core/detection/polling.js', 'if (!leadsAnotherByItsName(k))', 'if (true)'),
       shows: /^L1: /,
     },
   },

@@ -1,5 +1,5 @@
 /** Nodes that are registered and have no vote: new ones, and those whose address was changed (I23). */
-import type { Voter } from '../../../src/core/types.js';
+import type { Voter } from '../../../src/core/model/types.js';
 import { streamConninfo, voterOf } from '../cluster.js';
 import {
   changeNodes,
@@ -55,7 +55,7 @@ function losesMasterAfterMove(stage: Stage, wish = 'ANY 1 (n1, n2, n3)'): void {
 }
 
 const noRowsNeeded = one(
-  'core/sync/master-sync.js',
+  'core/replication/master-sync.js',
   "getRows.length < majorityOf(others, 'strict')",
   'false',
 );
@@ -63,7 +63,7 @@ const noRowsNeeded = one(
 const anybodyJoins: Without = {
   rule: 'only who votes is a member of R',
   replacements: one(
-    'core/sync/master-sync.js',
+    'core/replication/master-sync.js',
     'if (voter === undefined || !isReplaced(registry, name))',
     'if (true) return true; if (false)',
   ),
@@ -153,7 +153,7 @@ export const newcomers: readonly Scenario[] = [
     without: {
       rule: 'a node that is to be replaced does not come back into R',
       replacements: one(
-        'core/sync/master-sync.js',
+        'core/replication/master-sync.js',
         'voter === undefined || !isReplaced(registry, name)',
         'true',
       ),
@@ -206,7 +206,7 @@ export const newcomers: readonly Scenario[] = [
     },
     without: {
       rule: 'only who flushes gets rows',
-      replacements: one('core/sync/master-sync.js', 'flushed.has(one.name)', 'true'),
+      replacements: one('core/replication/master-sync.js', 'flushed.has(one.name)', 'true'),
       shows: /one of n2, n3 is master/,
     },
   },
@@ -221,7 +221,7 @@ export const newcomers: readonly Scenario[] = [
     },
     without: {
       rule: 'only a witness whose vote is held gets rows',
-      replacements: one('core/sync/master-sync.js', 'held = heldVoters(k)', 'held = votersOf(k)'),
+      replacements: one('core/replication/master-sync.js', 'held = heldVoters(k)', 'held = votersOf(k)'),
       shows: /one of n2, n3 is master/,
     },
   },

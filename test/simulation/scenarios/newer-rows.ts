@@ -40,7 +40,7 @@ export const newerRows: readonly Scenario[] = [
     },
     without: {
       rule: 'ends without a row are of no reign: the epoch comes first',
-      replacements: [...one('core/ranking.js', '!a.rowless &&', ''), ...passesNewerRow],
+      replacements: [...one('core/history/ranking.js', '!a.rowless &&', ''), ...passesNewerRow],
       shows: /S2|S3/,
     },
   },
@@ -86,7 +86,10 @@ export const newerRows: readonly Scenario[] = [
     },
     without: {
       rule: 'who has a newer row with other voters is not of the majority of a candidate without one',
-      replacements: [...one('core/ranking.js', 'hasOtherVoters(registry, row)', 'false'), ...forkUnknown],
+      replacements: [
+        ...one('core/history/ranking.js', 'hasOtherVoters(registry, row)', 'false'),
+        ...forkUnknown,
+      ],
       shows: /S1|S3/,
     },
   },

@@ -52,7 +52,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'who has given notice looks often, and takes it back',
-      replacements: one('core/votes/notice.js', 'link.obsAt + noticeLookMs(k.settings)', 'null'),
+      replacements: one('core/lease/notice.js', 'link.obsAt + noticeLookMs(k.settings)', 'null'),
       shows: /server-lost/,
     },
   },
@@ -69,7 +69,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a notice that stays is ended with its session',
-      replacements: one('core/votes/renewal.js', ": 'end'", ": 'ask'"),
+      replacements: one('core/links/renewal.js', ": 'end'", ": 'ask'"),
       shows: /lease-lapsed/,
     },
   },
@@ -112,7 +112,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'no vote is granted under a notice',
-      replacements: one('core/votes/lease.js', 'link.underNoticeSince !== null || isTooYoung', 'isTooYoung'),
+      replacements: one('core/lease/lease.js', 'link.underNoticeSince !== null || isTooYoung', 'isTooYoung'),
       shows: /^S1: /,
     },
   },
@@ -131,7 +131,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a notice lasts until T after the last word',
-      replacements: [...one('core/votes/notice.js', 'Math.max(byLastWord, ', 'Math.max(0, '), ...noTrace],
+      replacements: [...one('core/lease/notice.js', 'Math.max(byLastWord, ', 'Math.max(0, '), ...noTrace],
       shows: /^S1: /,
     },
   },
@@ -148,7 +148,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a notice lasts for the lease_ttl of the master, by the clock of its giver',
-      replacements: [...one('core/votes/notice.js', 'masterLink(k)?.obs?.leaseTtlMs ?? 0', '0'), ...noTrace],
+      replacements: [...one('core/lease/notice.js', 'masterLink(k)?.obs?.leaseTtlMs ?? 0', '0'), ...noTrace],
       shows: /^S1: /,
     },
   },
@@ -172,7 +172,7 @@ export const notices: readonly Scenario[] = [
     without: {
       ...silenceProves,
       rule: 'a notice ends with its session',
-      replacements: one('core/links.js', 'link.notice = null;', ''),
+      replacements: one('core/links/links.js', 'link.notice = null;', ''),
     },
   },
   {
@@ -185,7 +185,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a notice goes on where a vote is given back',
-      replacements: one('core/votes/notice.js', 'else if (link.notice?.to !== to)', 'else'),
+      replacements: one('core/lease/notice.js', 'else if (link.notice?.to !== to)', 'else'),
       shows: /master-ready/,
     },
   },

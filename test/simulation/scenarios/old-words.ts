@@ -1,5 +1,5 @@
 /** An operator's word on a pause that was true when it was said, in a session that stays open (I29). */
-import { pauseOf } from '../../../src/core/plan.js';
+import { pauseOf } from '../../../src/core/model/plan.js';
 import { insistOnSwitchover, writesOn } from './circumstances.js';
 import { paused } from './pausing.js';
 import { one, type Scenario } from './scenario.js';
@@ -31,7 +31,7 @@ export const oldWords: readonly Scenario[] = [
     },
     without: {
       rule: 'whoever begins to lead in a pause writes the row anew',
-      replacements: one('core/roles/membership.js', '!outdateWords(k, turn, m)', 'true'),
+      replacements: one('core/replication/membership.js', '!outdateWords(k, turn, m)', 'true'),
       shows: /^S1: /,
     },
   },
@@ -49,7 +49,7 @@ export const oldWords: readonly Scenario[] = [
     },
     without: {
       rule: 'a word that has come to nothing is forgotten',
-      replacements: one('core/pause.js', 'livingMaster(k) !== undefined', 'false'),
+      replacements: one('core/lease/pause.js', 'livingMaster(k) !== undefined', 'false'),
       shows: /the pause goes on/,
     },
   },

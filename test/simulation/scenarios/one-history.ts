@@ -1,5 +1,5 @@
 /** What an old decision or a lost epoch may still do: late statements (I5, I9), ballots (I7), rows that get nowhere (I10). */
-import { ballotOf } from '../../../src/core/votes/ballot.js';
+import { ballotOf } from '../../../src/core/history/ballot.js';
 import { mustServe, promotedHalf, promotedToSameNumber, promotedWithoutItsRow } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

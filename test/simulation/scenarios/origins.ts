@@ -134,7 +134,7 @@ export const origins: readonly Scenario[] = [
     },
     without: {
       rule: 'a candidate tells before it is promoted whose timeline it makes, and that stays',
-      replacements: one('core/ranking.js', 'told.promisedBy === startedAt', 'false'),
+      replacements: one('core/history/ranking.js', 'told.promisedBy === startedAt', 'false'),
       shows: /S5/,
     },
   },
@@ -207,7 +207,7 @@ export const origins: readonly Scenario[] = [
       rule: 'a candidate tells whose timeline it makes, also where it has one without a row already',
       replacements: [
         ...one('core/election/promotion.js', '[unfinished, promised]', '[unfinished]'),
-        ...one('core/votes/ballot.js', 'origin.timeline < timeline && origin.epoch !== epoch', 'false'),
+        ...one('core/history/ballot.js', 'origin.timeline < timeline && origin.epoch !== epoch', 'false'),
       ],
       shows: /S5/,
     },
@@ -261,7 +261,7 @@ export const origins: readonly Scenario[] = [
     without: {
       rule: 'of a timeline with a number that nobody has told nobody knows the election, if another one was promised',
       replacements: one(
-        'core/votes/ballot.js',
+        'core/history/ballot.js',
         'origin.timeline < timeline && origin.epoch !== epoch',
         'false',
       ),

@@ -51,7 +51,7 @@ export const otherMajorities: readonly Scenario[] = [
           '= isForced(k) ? 0 : leaseOverAt(k, oldMaster)',
         ),
         // A worker that knows that it stood still gives nobody up for T.
-        ...one('core/election/operator-word.js', 'k.awakeSince', 'k.startedAt'),
+        ...one('core/election/failover-request.js', 'k.awakeSince', 'k.startedAt'),
       ],
       shows: /^S1: /,
     },
@@ -116,7 +116,7 @@ export const otherMajorities: readonly Scenario[] = [
     },
     without: {
       rule: 'with sync in effect a notice lasts for T',
-      replacements: one('core/votes/notice.js', 'k.registry?.syncNeeded !== 0', 'false'),
+      replacements: one('core/lease/notice.js', 'k.registry?.syncNeeded !== 0', 'false'),
       shows: /^S1: /,
     },
   },

@@ -65,7 +65,7 @@ export const outlivedPromises: readonly Scenario[] = [
       rule: 'no row of another master takes a promise back',
       replacements: [
         ...one(
-          'core/ranking.js',
+          'core/history/ranking.js',
           'registry?.promotions.some(({ epoch }) => epoch === told.epoch) !== true',
           'told.epoch > (registry?.epoch ?? 0)',
         ),
@@ -84,7 +84,7 @@ export const outlivedPromises: readonly Scenario[] = [
     without: {
       rule: 'a new ballot goes on to tell of every promotion that may come',
       replacements: [
-        ...one('core/ranking.js', 'toCome = obs.inRecovery ? promised(obs) : []', 'toCome = []'),
+        ...one('core/history/ranking.js', 'toCome = obs.inRecovery ? promised(obs) : []', 'toCome = []'),
         ...trustsAtOnce,
       ],
       shows: /^S[12]: /,
@@ -99,7 +99,7 @@ export const outlivedPromises: readonly Scenario[] = [
     },
     without: {
       rule: 'who was asked to promote rests under hold with sync off, too',
-      replacements: one('core/roles/tending.js', ' || isAskedToPromote(obs)', ''),
+      replacements: one('core/roles/reconcile-standbys.js', ' || isAskedToPromote(obs)', ''),
       shows: /n2 acknowledges nothing/,
     },
   },

@@ -2,7 +2,7 @@
  * A node lacks rows that witnesses have, and must not come to lead with the voters of before (I14, I23): not where people change the registry on it
  * until its own row has their version, nor where those witnesses are out of hand by the row of its epoch.
  */
-import type { Voter } from '../../../src/core/types.js';
+import type { Voter } from '../../../src/core/model/types.js';
 import { awaitsItsRow } from '../promotion-model.js';
 import { changeNodes, onWrite, removeNode, removeNodes, waitsToPromote, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';

@@ -33,7 +33,7 @@ export const ownWal: readonly Scenario[] = [
     },
     without: {
       rule: 'a log that is longer and lacks a row is of another history',
-      replacements: one('core/ranking.js', ' || hasOwnWal(obs, target)', ''),
+      replacements: one('core/history/ranking.js', ' || hasOwnWal(obs, target)', ''),
       shows: /^(L1|S5): /,
     },
   },
@@ -48,7 +48,7 @@ export const ownWal: readonly Scenario[] = [
     },
     without: {
       rule: 'nobody catches up with a log that is longer and lacks a row',
-      replacements: one('core/own-wal.js', 'if (!obs.inRecovery ||', 'if (true ||'),
+      replacements: one('core/history/own-wal.js', 'if (!obs.inRecovery ||', 'if (true ||'),
       shows: /^S[25]: /,
     },
   },

@@ -27,7 +27,7 @@ export const ownWord: readonly Scenario[] = [
     },
     without: {
       rule: 'the word of its own worker counts where it takes no sessions',
-      replacements: one('core/watch/suspicion.js', 'return last.fenced &&', 'return false &&'),
+      replacements: one('core/detection/suspicion.js', 'return last.fenced &&', 'return false &&'),
       shows: /one of n2, n3 is master/,
     },
   },
@@ -59,7 +59,7 @@ export const ownWord: readonly Scenario[] = [
     },
     without: {
       rule: 'such a word is as old as a lease at most',
-      replacements: one('core/watch/suspicion.js', '&& k.now - last.saidAt < k.settings.leaseTtlMs', ''),
+      replacements: one('core/detection/suspicion.js', '&& k.now - last.saidAt < k.settings.leaseTtlMs', ''),
       shows: /one of n3 becomes master/,
     },
   },

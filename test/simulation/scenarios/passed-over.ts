@@ -48,7 +48,7 @@ export const passedOver: readonly Scenario[] = [
     },
     without: {
       rule: 'a timeline that the list of promotions leaves out is of another history',
-      replacements: one('core/ranking.js', 'return isPassedOver(', 'return false && isPassedOver('),
+      replacements: one('core/history/ranking.js', 'return isPassedOver(', 'return false && isPassedOver('),
       shows: /S5/,
     },
   },

@@ -34,7 +34,7 @@ export function servesAfterCut(stage: Stage): void {
 
 export const anySession: Without = {
   rule: 'with k_r = 0 a pause stands for the lease only in a session that has lasted since this node led under it',
-  replacements: one('core/pause.js', 'return hasLasted ||', 'return true ||'),
+  replacements: one('core/lease/pause.js', 'return hasLasted ||', 'return true ||'),
   shows: /^S[13]: /,
 };
 

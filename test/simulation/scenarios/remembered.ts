@@ -1,6 +1,6 @@
 /** The registry of the master is locked, and its worker goes on by the row that it read last (I10, I29). */
-import { handoverIn } from '../../../src/core/plan.js';
-import type { Registry } from '../../../src/core/types.js';
+import { handoverIn } from '../../../src/core/model/plan.js';
+import type { Registry } from '../../../src/core/model/types.js';
 import { withPause } from '../planned-work-model.js';
 import { alterNames, askSwitchover, onWrite, writeOften, writesOn } from './circumstances.js';
 import { withoutHoldAgain } from './emptied.js';
@@ -30,7 +30,7 @@ function diesUnderLock(stage: Stage, others: readonly string[]): void {
 const isBelieved: Without = {
   rule: 'after a write without an answer a row that is only remembered tells nothing',
   replacements: [
-    ...one('core/own-row.js', '!(rowInDoubt &&', '!(false &&'),
+    ...one('core/links/local-cluster-state.js', '!(rowInDoubt &&', '!(false &&'),
     // The hold would come back once a standby shows that row; what was acknowledged until then is on the master alone.
     ...withoutHoldAgain,
   ],
@@ -105,7 +105,7 @@ export const remembered: readonly Scenario[] = [
     },
     without: {
       rule: 'a row that is remembered tells where every write was answered',
-      replacements: one('core/own-row.js', 'writesRow(command) || ', ''),
+      replacements: one('core/links/local-cluster-state.js', 'writesRow(command) || ', ''),
       shows: /^L1: /,
     },
   },

@@ -88,7 +88,7 @@ export const removed: readonly Scenario[] = [
     without: {
       rule: 'where sync is off, names that are in force are the wish, whatever the registry remembers',
       replacements: one(
-        'core/sync/master-sync.js',
+        'core/replication/master-sync.js',
         "effective !== '' || registry.syncWish === ''",
         "registry.syncWish === ''",
       ),

@@ -24,7 +24,7 @@ export const resignations: readonly Scenario[] = [
     },
     without: {
       rule: 'the votes of a dead server go with the resignation',
-      replacements: one('core/votes/lease.js', 'resigns: k.resigns', 'resigns: false'),
+      replacements: one('core/lease/lease.js', 'resigns: k.resigns', 'resigns: false'),
       shows: /another one leads/,
     },
   },

@@ -1,5 +1,5 @@
 /** The worker of a healthy master is restarted, and a moment later its host is lost: what its claim has done to R in between (I15, I25). */
-import { holdNames } from '../../../src/core/types.js';
+import { holdNames } from '../../../src/core/model/types.js';
 import { mustServe, restartWorker, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
@@ -104,7 +104,7 @@ export const restarts: readonly Scenario[] = [
     },
     without: {
       rule: 'a master writes its names, whatever shows, where a hold may have been written last',
-      replacements: one('core/sync/master-sync.js', ' && !k.namesInDoubt', ''),
+      replacements: one('core/replication/master-sync.js', ' && !k.namesInDoubt', ''),
       shows: /^L1: /,
     },
   },

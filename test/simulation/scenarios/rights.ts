@@ -44,7 +44,7 @@ export const rights: readonly Scenario[] = [
     without: {
       rule: 'a log whose registry is unknown is no lesser one, and its server follows nobody for certain',
       replacements: [
-        ...one('core/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
+        ...one('core/history/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
         ...one('core/election/election-round.js', 'if (obs?.registry == null)', 'if (obs === null)'),
       ],
       shows: /S2/,
@@ -86,7 +86,7 @@ export const rights: readonly Scenario[] = [
     without: {
       rule: 'a server whose registry is unknown follows nobody for certain',
       replacements: [
-        ...one('core/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
+        ...one('core/history/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
         ...one('core/election/election-round.js', 'if (obs?.registry == null)', 'if (obs === null)'),
       ],
       shows: /S1/,

@@ -40,11 +40,7 @@ export const secondClaims: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker does not resign while its claim has an end',
-      replacements: one(
-        'core/votes/resignation.js',
-        'role.giveUpAt === null && isUnderHold(k, role)',
-        'true',
-      ),
+      replacements: one('core/resignation.js', 'role.giveUpAt === null && isUnderHold(k, role)', 'true'),
       shows: /^S1: /,
     },
   },

@@ -1,5 +1,5 @@
 /** The cluster of a schedule: how many, what is wished, who may lead. Latencies are small, and differ with the seed. */
-import type { CoreSettings } from '../../../src/core/types.js';
+import type { CoreSettings } from '../../../src/core/model/types.js';
 import { defaultSettings } from '../../support/core-state.js';
 import { Cluster } from '../cluster.js';
 import type { Host, WorkerClass } from '../host.js';

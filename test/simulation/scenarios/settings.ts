@@ -60,7 +60,11 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'names that are in effect and not ours are a wish',
-      replacements: one('core/sync/master-sync.js', '!changed && isAltered(k, m, file, effective)', 'false'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        '!changed && isAltered(k, m, file, effective)',
+        'false',
+      ),
       shows: /master|^S2/,
     },
   },
@@ -76,7 +80,7 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'who is no node is waited for no longer than T before the wish is taken over',
-      replacements: one('core/sync/master-sync.js', 'voterNamed(k, row.name) !== undefined', 'true'),
+      replacements: one('core/replication/master-sync.js', 'voterNamed(k, row.name) !== undefined', 'true'),
       shows: /master|^S2/,
     },
   },
@@ -99,7 +103,7 @@ export const settings: readonly Scenario[] = [
     without: {
       rule: 'names that no node has are none of our business',
       replacements: one(
-        'core/sync/master-sync.js',
+        'core/replication/master-sync.js',
         "wish.kind === 'wish' && !namesNobody(wish)",
         "wish.kind === 'wish'",
       ),
@@ -121,7 +125,11 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'the names in force stay when the new ones are nobody’s',
-      replacements: one('core/sync/master-sync.js', 'isManaged(registry) && !isKept', 'isManaged(registry)'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        'isManaged(registry) && !isKept',
+        'isManaged(registry)',
+      ),
       shows: /sync is on/,
     },
   },
@@ -144,7 +152,7 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'names set by ALTER SYSTEM come back after the hold',
-      replacements: one('core/sync/master-sync.js', 'names: alteredNames(m)', 'names: null'),
+      replacements: one('core/replication/master-sync.js', 'names: alteredNames(m)', 'names: null'),
       shows: /waits for both|sync is on/,
     },
   },
@@ -164,8 +172,8 @@ export const settings: readonly Scenario[] = [
       rule: 'files that cannot be read tell no wish',
       // And are no reason to change the set, which hides it.
       replacements: [
-        ...one('core/sync/master-sync.js', 'answer.readable || ', 'true || '),
-        ...one('core/sync/master-sync.js', '!m.filesWork || ', ''),
+        ...one('core/replication/master-sync.js', 'answer.readable || ', 'true || '),
+        ...one('core/replication/master-sync.js', '!m.filesWork || ', ''),
       ],
       shows: /sync is on/,
     },
@@ -189,7 +197,7 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'a vote is good for no longer than the present lease_ttl',
-      replacements: one('core/votes/renewal.js', 'Math.min(vote.ttlMs, k.settings.leaseTtlMs)', 'vote.ttlMs'),
+      replacements: one('core/links/renewal.js', 'Math.min(vote.ttlMs, k.settings.leaseTtlMs)', 'vote.ttlMs'),
       shows: /^S1: /,
     },
   },
@@ -208,7 +216,7 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'a vote is renewed by the time that the voter has for it',
-      replacements: one('core/votes/lease.js', 'link.vote.ttlMs / 3', 'k.settings.leaseTtlMs / 3'),
+      replacements: one('core/lease/lease.js', 'link.vote.ttlMs / 3', 'k.settings.leaseTtlMs / 3'),
       shows: /lease-lapsed/,
     },
   },
@@ -229,8 +237,8 @@ export const settings: readonly Scenario[] = [
     without: {
       rule: 'with sync off no names are ours',
       replacements: [
-        ...one('core/sync/master-sync.js', 'isManaged(registry) ? expected : null', 'expected'),
-        ...one('core/sync/foreign-names.js', ' : null;', " : '';"),
+        ...one('core/replication/master-sync.js', 'isManaged(registry) ? expected : null', 'expected'),
+        ...one('core/replication/foreign-names.js', ' : null;', " : '';"),
       ],
       shows: /master|^S2/,
     },
@@ -270,7 +278,11 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'where nobody is left whom the names mean sync is off',
-      replacements: one('core/sync/master-sync.js', 'return { ...noWish, text: wish.text }', 'return wish'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        'return { ...noWish, text: wish.text }',
+        'return wish',
+      ),
       shows: /^L1: /,
     },
   },
@@ -295,7 +307,7 @@ export const settings: readonly Scenario[] = [
     },
     without: {
       rule: 'a wish that nobody can fulfil now is remembered',
-      replacements: one('core/sync/master-sync.js', '...noWish, text: wish.text', '...noWish'),
+      replacements: one('core/replication/master-sync.js', '...noWish, text: wish.text', '...noWish'),
       shows: /sync is on/,
     },
   },

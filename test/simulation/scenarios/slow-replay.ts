@@ -1,5 +1,5 @@
 /** A standby whose replay lags by files, and whose WAL receiver meets the end of its timeline meanwhile (I12, I13, P45). */
-import { ballotOf } from '../../../src/core/votes/ballot.js';
+import { ballotOf } from '../../../src/core/history/ballot.js';
 import { targetOf } from '../configuration.js';
 import { WalReceiver } from '../replication.js';
 import { crashesForGood, isFull } from './circumstances.js';

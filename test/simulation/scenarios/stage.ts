@@ -3,8 +3,8 @@
  * them. Time goes on only inside `run` and `until`; a broken rule of a checker ends the play at once. Nothing is random but
  * latencies and other small delays.
  */
-import type { ReasonCode } from '../../../src/core/reasons.js';
-import type { Registry } from '../../../src/core/types.js';
+import type { ReasonCode } from '../../../src/core/model/reasons.js';
+import type { Registry } from '../../../src/core/model/types.js';
 import type { Cluster } from '../cluster.js';
 import { healAll } from '../faults.js';
 import type { Host, WorkerClass } from '../host.js';

@@ -24,7 +24,7 @@ export const staleNotices: readonly Scenario[] = [
     },
     without: {
       rule: 'a new session gives notice only by a look of its own',
-      replacements: one('core/links.js', 'link.trace = null;', ''),
+      replacements: one('core/links/links.js', 'link.trace = null;', ''),
       shows: /the notice is back/,
     },
   },

@@ -6,7 +6,7 @@ import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { asksForOldTimeline, backWithTail, strayMember } from './tails.js';
 
-const pointedAtOnce = one('core/roles/tending.js', 'mayConfirmFalsely(k, voter.name)', 'false');
+const pointedAtOnce = one('core/roles/reconcile-standbys.js', 'mayConfirmFalsely(k, voter.name)', 'false');
 
 export const staleSenders: readonly Scenario[] = [
   {
@@ -39,7 +39,7 @@ export const staleSenders: readonly Scenario[] = [
       rule: 'nobody has flushed what was never sent to it',
       // And a claim that gives its standbys no longer than a promotion: it asks for votes anew before it would go on without them.
       replacements: [
-        ...one('core/types.js', 'sentLsn >= flushLsn', 'true'),
+        ...one('core/model/types.js', 'sentLsn >= flushLsn', 'true'),
         ...one(
           'core/election/new-epoch.js',
           "e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetBoundMs",
@@ -86,7 +86,7 @@ export const staleSenders: readonly Scenario[] = [
     },
     without: {
       rule: 'who has been silent for T does not stream',
-      replacements: [{ file: 'core/sync/established.js', find: '!isSilent(name)', replace: 'true' }],
+      replacements: [{ file: 'core/replication/established.js', find: '!isSilent(name)', replace: 'true' }],
       shows: /L1/,
     },
   },
@@ -192,7 +192,7 @@ export const staleSenders: readonly Scenario[] = [
     without: {
       rule: 'who follows has said how much it has',
       replacements: one(
-        'core/sync/earlier-timeline.js',
+        'core/replication/earlier-timeline.js',
         'hasFlushed(row, received)',
         "(hasFlushed(row, 0n) || (row.state === 'streaming' && row.flushLsn === null))",
       ),
@@ -206,7 +206,11 @@ export const staleSenders: readonly Scenario[] = [
     play: claimsWithDeadSender,
     without: {
       rule: 'all that it has was sent from here',
-      replacements: one('core/sync/earlier-timeline.js', 'hasFlushed(row, received)', 'hasFlushed(row, 0n)'),
+      replacements: one(
+        'core/replication/earlier-timeline.js',
+        'hasFlushed(row, received)',
+        'hasFlushed(row, 0n)',
+      ),
       shows: /S4/,
     },
   },
@@ -217,7 +221,7 @@ export const staleSenders: readonly Scenario[] = [
     play: claimsWithDeadSender,
     without: {
       rule: 'who was seen on a timeline before joins R when it has flushed a row of this one',
-      replacements: one('core/sync/master-sync.js', '!isOnEarlierTimeline(k, name)', 'true'),
+      replacements: one('core/replication/master-sync.js', '!isOnEarlierTimeline(k, name)', 'true'),
       shows: /S4/,
     },
   },

@@ -53,7 +53,11 @@ export const stops: readonly Scenario[] = [
     },
     without: {
       rule: 'who is taken down by its people leaves R at once',
-      replacements: one('core/sync/master-sync.js', 'isTakenDown(k, registry, obs, name) ||', 'false ||'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        'isTakenDown(k, registry, obs, name) ||',
+        'false ||',
+      ),
       shows: /^L1: /,
     },
   },
@@ -76,7 +80,7 @@ export const stops: readonly Scenario[] = [
     },
     without: {
       rule: 'whose server answers is not taken down',
-      replacements: one('core/sync/master-sync.js', " || linkOf(k, name)?.session === 'open'", ''),
+      replacements: one('core/replication/master-sync.js', " || linkOf(k, name)?.session === 'open'", ''),
       shows: /^L1: /,
     },
   },

@@ -1,5 +1,5 @@
 /** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
-import { ballotOf } from '../../../src/core/votes/ballot.js';
+import { ballotOf } from '../../../src/core/history/ballot.js';
 import {
   alterNames,
   resetVotes,
@@ -94,7 +94,7 @@ export const switchedOff: readonly Scenario[] = [
     },
     without: {
       rule: 'standbys keep the hold until the row that ends sync is established',
-      replacements: one('core/roles/tending.js', 'isRowEstablished(k)', 'true'),
+      replacements: one('core/roles/reconcile-standbys.js', 'isRowEstablished(k)', 'true'),
       shows: /S1|S4/,
     },
   },
@@ -180,7 +180,7 @@ export const switchedOff: readonly Scenario[] = [
     },
     without: {
       rule: 'after a gap in the looks no ballot is known to be the own one',
-      replacements: one('core/links.js', '|| isAfterGap', ''),
+      replacements: one('core/links/links.js', '|| isAfterGap', ''),
       shows: /S1/,
     },
   },

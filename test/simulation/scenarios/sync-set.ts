@@ -7,7 +7,7 @@ import { stallDisk } from './streams.js';
 const registryFirst: Without = {
   rule: 'a change that strengthens goes under hold: the new set has flushed everything before the registry says so',
   replacements: one(
-    'core/sync/sync-plan.js',
+    'core/replication/sync-plan.js',
     "return { path: 'under-hold', target: desired };",
     "return { path: 'registry-first', target: desired };",
   ),
@@ -125,7 +125,7 @@ export const syncSet: readonly Scenario[] = [
     without: {
       rule: 'hold is the resting value of every standby',
       replacements: [
-        { file: 'core/roles/tending.js', find: "isHeld ? holdNames : ''", replace: "''" },
+        { file: 'core/roles/reconcile-standbys.js', find: "isHeld ? holdNames : ''", replace: "''" },
         // Its own worker would see to it.
         ...noRest,
       ],
@@ -223,7 +223,7 @@ export const syncSet: readonly Scenario[] = [
     },
     without: {
       rule: 'the hold is proven by a commit that is seen waiting',
-      replacements: one('core/sync/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
+      replacements: one('core/replication/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
       shows: /^S4: n1 acknowledged without waiting/,
     },
   },
@@ -249,7 +249,7 @@ export const syncSet: readonly Scenario[] = [
     },
     without: {
       rule: 'the hold is proven: no walsender counts any more',
-      replacements: one('core/sync/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
+      replacements: one('core/replication/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
       shows: /^S4: /,
     },
   },
@@ -267,7 +267,7 @@ export const syncSet: readonly Scenario[] = [
     },
     without: {
       rule: 'the hold of an abandoned change is taken back also where nothing was managed before',
-      replacements: one('core/sync/master-sync.js', '!managed && obs.names === holdNames', 'false'),
+      replacements: one('core/replication/master-sync.js', '!managed && obs.names === holdNames', 'false'),
       shows: /n1 acknowledges a write/,
     },
   },

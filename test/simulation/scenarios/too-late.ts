@@ -46,7 +46,7 @@ function askedAndBooted(stage: Stage): void {
 
 /** The promise is read of a server that was started anew since. */
 export const stillPromised = one(
-  'core/ranking.js',
+  'core/history/ranking.js',
   'told.promisedBy === startedAt',
   'told.promisedBy !== undefined',
 );
@@ -77,7 +77,7 @@ export const tooLate: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion that came after the row of a later master does not go first',
-      replacements: [...one('core/ranking.js', ' && !isTooLate(obs)', ''), ...forkUnknown],
+      replacements: [...one('core/history/ranking.js', ' && !isTooLate(obs)', ''), ...forkUnknown],
       shows: /the new master has|^L1/,
     },
   },
@@ -95,7 +95,10 @@ export const tooLate: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion that came after the row of a later master leads nowhere, however long its log is',
-      replacements: [...one('core/ranking.js', 'if (isTooLate(obs) ||', 'if (false ||'), ...forkUnknown],
+      replacements: [
+        ...one('core/history/ranking.js', 'if (isTooLate(obs) ||', 'if (false ||'),
+        ...forkUnknown,
+      ],
       shows: /^L1: /,
     },
   },
@@ -163,7 +166,7 @@ export const tooLate: readonly Scenario[] = [
     },
     without: {
       rule: 'of a timeline that is told twice nobody knows the election',
-      replacements: one('core/votes/ballot.js', 'told.size > 1 ? 0 : Math.max', 'Math.min'),
+      replacements: one('core/history/ballot.js', 'told.size > 1 ? 0 : Math.max', 'Math.min'),
       shows: /S5/,
     },
   },

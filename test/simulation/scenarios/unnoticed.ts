@@ -110,7 +110,11 @@ export const unnoticed: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that no majority has says nothing',
-      replacements: one('core/roles/tending.js', 'if (without.length >= neededVotes(k))', 'if (false)'),
+      replacements: one(
+        'core/roles/reconcile-standbys.js',
+        'if (without.length >= neededVotes(k))',
+        'if (false)',
+      ),
       shows: /n1 decided server-retired/,
     },
   },
@@ -189,7 +193,11 @@ export const unnoticed: readonly Scenario[] = [
     },
     without: {
       rule: 'the master takes such a ballot away from a witness, too',
-      replacements: one('core/roles/tending.js', "voter?.kind === 'witness' && isOutvoted(k, obs)", 'false'),
+      replacements: one(
+        'core/roles/reconcile-standbys.js',
+        "voter?.kind === 'witness' && isOutvoted(k, obs)",
+        'false',
+      ),
       shows: /n1 decided server-retired/,
     },
   },

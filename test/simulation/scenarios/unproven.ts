@@ -1,5 +1,5 @@
 /** Sync off: what is believed of a lease, a hold or a promotion does not show where it is looked for (I4, I21, I22). */
-import { cutMark } from '../../../src/core/worker-names.js';
+import { cutMark } from '../../../src/core/formats/worker-names.js';
 import { leaveSession, restartWorker, takesNobody, waitsToPromote, writesOn } from './circumstances.js';
 import { keepsLeftSessions } from './left-sessions.js';
 import { one, type Scenario } from './scenario.js';
@@ -81,7 +81,7 @@ export const unproven: readonly Scenario[] = [
     },
     without: {
       rule: 'a name that was cut may be that of any node which begins so',
-      replacements: one('core/watch/signs-of-life.js', 'mayBeOf(name, worker)', 'name === worker'),
+      replacements: one('core/links/signs-of-life.js', 'mayBeOf(name, worker)', 'name === worker'),
       shows: /under-notice/,
     },
   },
@@ -99,7 +99,7 @@ export const unproven: readonly Scenario[] = [
     without: {
       rule: 'of several sessions the one that was used last counts',
       replacements: one(
-        'core/watch/signs-of-life.js',
+        'core/links/signs-of-life.js',
         'Math.min(leastMs, silentMs)',
         'Number.isFinite(leastMs) ? leastMs : silentMs',
       ),

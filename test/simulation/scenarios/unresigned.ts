@@ -24,7 +24,7 @@ export const unresigned: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker that is T old resigns for a standby that is down',
-      replacements: one('core/votes/resignation.js', 'false : isPlainStandby(k)', 'false : null'),
+      replacements: one('core/resignation.js', 'false : isPlainStandby(k)', 'false : null'),
       shows: /^L1: /,
     },
   },

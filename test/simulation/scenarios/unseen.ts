@@ -63,7 +63,7 @@ export const unseen: readonly Scenario[] = [
     },
     without: {
       rule: 'a suspicion ends with the epoch of the master that it is of',
-      replacements: one('core/watch/suspicion.js', 'if (role.suspicion?.epoch !== epoch)', 'if (false)'),
+      replacements: one('core/detection/suspicion.js', 'if (role.suspicion?.epoch !== epoch)', 'if (false)'),
       shows: /one of n3 becomes master/,
     },
   },
@@ -89,7 +89,7 @@ export const unseen: readonly Scenario[] = [
       // Looks at that pace would do.
       replacements: [
         ...silenceProves.replacements,
-        ...one('core/links.js', 'Math.min(leaseTtlMs * 0.4, ', 'Math.max(0 * leaseTtlMs, '),
+        ...one('core/links/links.js', 'Math.min(leaseTtlMs * 0.4, ', 'Math.max(0 * leaseTtlMs, '),
       ],
     },
   },
@@ -201,9 +201,9 @@ export const unseen: readonly Scenario[] = [
     without: {
       rule: 'a ballot that is gone from a voter is nobody’s own any more',
       replacements: [
-        ...one('core/links.js', 'observation.ballot !== link.foughtFor', 'false'),
+        ...one('core/links/links.js', 'observation.ballot !== link.foughtFor', 'false'),
         // Its voters are down for a while, which would hide the mistake.
-        ...one('core/links.js', '|| isAfterGap', ''),
+        ...one('core/links/links.js', '|| isAfterGap', ''),
       ],
       shows: /^S[13]: /,
     },

@@ -44,13 +44,13 @@ function connectingTakes(stage: Stage, handshakeMs: (server: string) => number |
 /** Behind the cut no row is confirmed, which would hide the mistake; a cut that comes a moment later would not. */
 const anyAddress = [
   ...one(
-    'core/votes/same-voter.js',
+    'core/history/same-voter.js',
     'return addressKeywords.every(',
     'return true || addressKeywords.every(',
   ),
   ...unconfirmed,
 ];
-const atOnce = one('core/roles/membership.js', 'canWait && !canSpare(k, changed)', 'false');
+const atOnce = one('core/replication/membership.js', 'canWait && !canSpare(k, changed)', 'false');
 
 /** Its host is moved: down meanwhile, and told of already. Gives the way back. */
 function moveN3(stage: Stage): () => void {
@@ -74,7 +74,7 @@ const cutWhileN3Moves: Pick<Scenario, 'play' | 'without'> = {
   },
   without: {
     rule: 'only a cluster that has two nodes is a pair',
-    replacements: one('core/votes/lease.js', 'isPair ?', 'true ?'),
+    replacements: one('core/lease/lease.js', 'isPair ?', 'true ?'),
     shows: /S1|S4/,
   },
 };
@@ -206,7 +206,7 @@ export const voterChanges: readonly Scenario[] = [
     without: {
       rule: 'who is to be replaced stays in R while it streams and cannot leave the voters',
       replacements: one(
-        'core/sync/master-sync.js',
+        'core/replication/master-sync.js',
         '(canLeave(k, m, name) || !isStillHere(k, obs, name))',
         'true',
       ),

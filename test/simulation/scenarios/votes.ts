@@ -88,7 +88,7 @@ export const votes: readonly Scenario[] = [
     without: {
       rule: 'a voter younger than lease_ttl gives its vote to nobody',
       replacements: one(
-        'core/votes/lease.js',
+        'core/lease/lease.js',
         'if (birthAgeMs >= k.settings.leaseTtlMs)',
         'if (birthAgeMs >= 0)',
       ),
@@ -128,7 +128,7 @@ export const votes: readonly Scenario[] = [
     without: {
       rule: '|R| - k + 1 members of R must be frozen',
       replacements: one(
-        'core/ranking.js',
+        'core/history/ranking.js',
         'registry.syncMembers.length - registry.syncNeeded + 1',
         'registry.syncMembers.length - registry.syncNeeded',
       ),
@@ -195,7 +195,7 @@ export const votes: readonly Scenario[] = [
       rule: 'a WAL receiver that was seen to hear the master counts as a sign of life also when it is gone',
       replacements: [
         ...one(
-          'core/watch/suspicion.js',
+          'core/detection/suspicion.js',
           'k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));',
           '',
         ),

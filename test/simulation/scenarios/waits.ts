@@ -14,7 +14,7 @@ export const waitsOnce = one('core/election/voting.js', bothWaits, `!(e.isOver |
 
 /** What the master's worker says on the voters is no sign of life. */
 export const noTrace = one(
-  'core/watch/signs-of-life.js',
+  'core/links/signs-of-life.js',
   'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);',
   '',
 );
@@ -24,7 +24,7 @@ export const sightsAlone = [...noTrace, ...noProof];
 
 /** The lease of a rival is waited for by the own lease_ttl. */
 export const rivalsByOwnTtl = one(
-  'core/votes/lease.js',
+  'core/lease/lease.js',
   '?? k.now) + failoverTimeMs(k.settings)',
   '?? k.now) + k.settings.leaseTtlMs',
 );
@@ -37,7 +37,7 @@ export const remembersLetGo = one(
 );
 
 /** Nobody gives notice. */
-export const noNotice = one('core/votes/notice.js', '|| !mayWaitForLease(k)', '|| true');
+export const noNotice = one('core/lease/notice.js', '|| !mayWaitForLease(k)', '|| true');
 
 export const silenceProves: Without = {
   rule: 'silence is no proof that a lease is over',
@@ -48,7 +48,7 @@ export const silenceProves: Without = {
 
 export const noticeUnheeded: Without = {
   rule: 'a vote is not renewed under a notice',
-  replacements: one('core/votes/renewal.js', 'vote === null || underNotice', 'vote === null'),
+  replacements: one('core/links/renewal.js', 'vote === null || underNotice', 'vote === null'),
   shows: /^S[13]: |is dead/,
 };
 

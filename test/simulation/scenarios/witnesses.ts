@@ -33,7 +33,7 @@ function goesOnAlone(stage: Stage): Commit {
 }
 
 const anyServer: readonly Replacement[] = one(
-  'core/foreign-server.js',
+  'core/history/foreign-server.js',
   'return !isSameWitness(voter, obs);',
   'return false;',
 );
@@ -183,7 +183,11 @@ export const witnesses: readonly Scenario[] = [
     },
     without: {
       rule: 'the witness gets the row that switches sync off after the nodes that stream',
-      replacements: one('core/sync/sync-change.js', 'if (mayBeKept(k, change, change.lsn))', 'if (true)'),
+      replacements: one(
+        'core/replication/sync-change.js',
+        'if (mayBeKept(k, change, change.lsn))',
+        'if (true)',
+      ),
       shows: /not in \d+ ms: n2 decides master-ready/,
     },
   },
@@ -270,7 +274,7 @@ export const witnesses: readonly Scenario[] = [
     },
     without: {
       rule: 'of several voters that are to be removed the first that can be is removed first',
-      replacements: one('core/roles/membership.js', 'removed.some(', 'removed.slice(0, 1).some('),
+      replacements: one('core/replication/membership.js', 'removed.some(', 'removed.slice(0, 1).some('),
       shows: /^L1: /,
     },
   },
@@ -310,7 +314,7 @@ export const witnesses: readonly Scenario[] = [
     without: {
       rule: 'who is counted for a new set of voters has flushed the present row',
       replacements: one(
-        'core/roles/membership.js',
+        'core/replication/membership.js',
         'return flushedBy(k, m.pending?.lsn ?? m.establishedLsn).has(voter.name);',
         "return voter.name === k.settings.name || k.own.obs.replication.some((row) => row.name === voter.name && row.state === 'streaming');",
       ),

@@ -1,0 +1,145 @@
+/**
+ * Why a server that answers cannot take part in an election, and the statement that resolves it. A standby
+ * follows a new master only when its replay needs more WAL (P8), and a server whose vote lock is
+ * taken has no vote to give. A server on another history follows nobody before it is rewound. Pure.
+ */
+import { formatDuration } from '../../text/duration.js';
+import { answered, type ClusterLook, workerStateOf } from './cluster-poll.js';
+import { missingCommitsText } from './missing-commits.js';
+import type { ConflictKind, ForeignSession } from './obstacle-facts.js';
+import type { Answered } from './server-poll.js';
+
+export interface Obstacle {
+  readonly node: string;
+  readonly cause: 'apply-delay' | 'recovery-conflict' | 'replay-paused' | 'vote-lock' | 'other-history';
+  /** True: the node is of no use to an election until the operator acts. False: it only slows one down. */
+  readonly lasting: boolean;
+  readonly text: string;
+  readonly mend: string;
+}
+
+/** A wait that ends by itself within this time slows a failover down and does not block it. */
+const shortWaitMs = 30_000;
+
+export function obstaclesOf(cluster: ClusterLook): readonly Obstacle[] {
+  const master = cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master);
+  const isMasterAlive = answered(master)?.observation.inRecovery === false;
+  return cluster.nodes.flatMap(({ voter: { name, kind }, look }) => {
+    if (look.kind !== 'answered') return [];
+    const ofReplay =
+      kind === 'node' && look.observation.inRecovery
+        ? [applyDelay(name, look, isMasterAlive), recoveryConflict(name, look), pausedReplay(name, look)]
+        : [];
+    const ofHistory = kind === 'node' ? otherHistory(cluster, name, look) : null;
+    return [voteLock(name, look), ofHistory, ...ofReplay].filter((obstacle) => obstacle !== null);
+  });
+}
+
+/** The obstacles that keep standbys from streaming from the present master. */
+export function replayObstacles(cluster: ClusterLook): readonly Obstacle[] {
+  const master = answered(cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master));
+  const isStreaming = (node: string) => master?.observation.replication.some(({ name }) => name === node);
+  return obstaclesOf(cluster).filter((one) => isOfReplay(one) && !isStreaming(one.node));
+}
+
+export function isOfReplay({ cause }: Obstacle): boolean {
+  return cause !== 'vote-lock' && cause !== 'other-history';
+}
+
+export function obstacleText({ text, mend }: Obstacle): string {
+  return `${text}; ${mend}`;
+}
+
+/** ALTER SYSTEM RESET would leave a delay that postgresql.conf sets. */
+export const endApplyDelay = 'ALTER SYSTEM SET recovery_min_apply_delay = 0; SELECT pg_reload_conf();';
+
+function applyDelay(node: string, look: Answered, isMasterAlive: boolean): Obstacle | null {
+  const { applyDelayMs } = look.obstacleFacts;
+  if (applyDelayMs === 0) return null;
+  // A live master may commit at any moment, and the standby then has a commit to wait for.
+  const hasToWait = isMasterAlive || look.observation.replayed < look.observation.received;
+  return {
+    node,
+    cause: 'apply-delay',
+    lasting: hasToWait && applyDelayMs > shortWaitMs,
+    text: `${node} has recovery_min_apply_delay = ${formatDuration(applyDelayMs)}, and can be promoted or follow a new master only up to that long after the last commit`,
+    mend: `on ${node}: ${endApplyDelay}`,
+  };
+}
+
+const conflictTexts: Readonly<Record<ConflictKind, string>> = {
+  lock: 'a table lock',
+  snapshot: 'an old snapshot',
+  'buffer-pin': 'a buffer pin',
+  tablespace: 'a tablespace',
+};
+
+function recoveryConflict(node: string, { obstacleFacts }: Answered): Obstacle | null {
+  const { conflict, conflictSessions, conflictDelayMs } = obstacleFacts;
+  const sessions = conflictSessions.filter(({ isEndedByElection }) => !isEndedByElection);
+  if (conflict === null || sessions.length === 0) return null;
+  const isCertain = conflict === 'lock' || conflictSessions.length === 1;
+  const delay = conflictDelayMs < 0 ? '-1' : formatDuration(conflictDelayMs);
+  return {
+    node,
+    cause: 'recovery-conflict',
+    lasting: conflictDelayMs < 0 || conflictDelayMs > shortWaitMs,
+    text: `replay on ${node} waits for ${conflictTexts[conflict]} (max_standby_streaming_delay = ${delay}), ${isCertain ? '' : 'probably '}held by ${sessionsText(sessions)}, which the workers may not terminate`,
+    mend: terminate(node, sessions),
+  };
+}
+
+function pausedReplay(node: string, { observation, obstacleFacts }: Answered): Obstacle | null {
+  if (!observation.replayPaused) return null;
+  const { mayResumeReplay } = obstacleFacts;
+  return {
+    node,
+    cause: 'replay-paused',
+    lasting: !mayResumeReplay,
+    text: `replay on ${node} is paused, and ${mayResumeReplay ? 'an election has to resume it first' : "the workers' role may not resume it"} (if PostgreSQL paused it because a limit such as max_connections is lower than on the master, resuming shuts the server down: raise that limit and restart instead)`,
+    mend: `on ${node}: SELECT pg_wal_replay_resume();`,
+  };
+}
+
+function voteLock(
+  node: string,
+  { obstacleFacts: { voteLockSessions: sessions } }: Answered,
+): Obstacle | null {
+  if (sessions.length === 0) return null;
+  return {
+    node,
+    cause: 'vote-lock',
+    lasting: true,
+    text: `${node} cannot vote, because its vote lock (the advisory lock on the system identifier) is held or awaited by ${sessionsText(sessions)}`,
+    mend: terminate(node, sessions),
+  };
+}
+
+/** Only its own worker can stop such a server and rewind it. */
+function otherHistory(cluster: ClusterLook, node: string, { observation }: Answered): Obstacle | null {
+  const isOffHistory = !observation.inRecovery || missingCommitsText(cluster, node) !== null;
+  if (node === cluster.registry.master || !isOffHistory || workerStateOf(cluster, node) !== null) return null;
+  return {
+    node,
+    cause: 'other-history',
+    lasting: true,
+    text: `${node} ${observation.inRecovery ? "has left the master's history" : 'is writable and is not the master'}, and no worker runs there to make it follow a master`,
+    mend: `start the worker of ${node} (systemctl start pgkeeper): it rewinds that server`,
+  };
+}
+
+/** Names are quoted and escaped, because users choose them. */
+function sessionsText(sessions: readonly ForeignSession[]): string {
+  const quoted = JSON.stringify;
+  return sessions
+    .map(
+      ({ pid, role, application, database }) =>
+        `session ${pid} (role ${quoted(role)}, application ${quoted(application)}, database ${quoted(database)})`,
+    )
+    .join(' and ');
+}
+
+function terminate(node: string, sessions: readonly ForeignSession[]): string {
+  const who = sessions.some(({ isSuperuser }) => isSuperuser) ? ', as a superuser' : '';
+  return `on ${node}${who}: SELECT ${sessions.map(({ pid }) => `pg_terminate_backend(${pid})`).join(', ')};`;
+}

@@ -1,0 +1,183 @@
+/** One look of a command at one server on an open session: what it is, who has sessions there, which settings it shows. */
+import type pg from 'pg';
+import { isManualPromotion } from '../../core/history/ranking.js';
+import type { WitnessKey } from '../../core/model/effects.js';
+import type { Observation } from '../../core/model/types.js';
+import { queryWithDeadline } from '../../postgres/connect.js';
+import { observeBy } from '../../postgres/look.js';
+import {
+  type Neighbours,
+  neighboursSql,
+  neighboursValues,
+  type WitnessRow,
+  witnessObservation,
+  witnessSql,
+  witnessTableSql,
+  witnessValues,
+} from '../../postgres/witness.js';
+import { isWorkerSessionSql, isWorkerSql } from '../../postgres/worker-role.js';
+import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgres/worker-settings.js';
+import { definitions } from '../../settings/settings.js';
+import { isVoteLockSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
+
+/** A worker as its sessions on a server show it. */
+export interface WorkerSession {
+  readonly node: string;
+  readonly state: string;
+  /** Since its last statement there. */
+  readonly silentMs: number;
+}
+
+/** A row of node_info, with what node_state knows, as one server has it. */
+export interface RegisteredNode {
+  readonly name: string;
+  readonly seqno: number;
+  readonly is_master: boolean;
+  readonly is_nextmaster: boolean;
+  readonly is_sync: boolean;
+  readonly state: string | null;
+  readonly since: string | null;
+}
+
+export interface Answered {
+  readonly kind: 'answered';
+  readonly observation: Observation;
+  /** Of a witness: who else uses it. */
+  readonly neighbours?: Neighbours;
+  readonly registered: readonly RegisteredNode[];
+  readonly workers: readonly WorkerSession[];
+  /** Name of the node whose worker holds this server's vote. */
+  readonly voteHolder: string | null;
+  readonly obstacleFacts: ObstacleFacts;
+  readonly serverVersion: number;
+  /** Their wall clock minus ours; true within +- roundTripMs / 2. */
+  readonly clockOffsetMs: number;
+  readonly roundTripMs: number;
+  /** On a standby: age of the last transaction it has replayed. */
+  readonly replayedAgeMs: number | null;
+  /** pg_keeper.* as a session there sees them; flags and environment of its worker may say otherwise. */
+  readonly keeperSettings: Readonly<Record<string, string | null>>;
+  /** What its worker says that it goes by. Null = no worker, or one of an older release. */
+  readonly workerSettings: ShownSettings | null;
+  /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
+  readonly diskNotices?: readonly string[];
+}
+
+const detailsSql = (withRegistry: boolean) => `
+select current_setting('server_version_num')::int as server_version,
+  extract(epoch from clock_timestamp()) * 1000 as clock_ms,
+  case when pg_is_in_recovery() then extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000 end as replayed_age_ms,
+  (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
+   from unnest($1::text[]) as n(name)) as keeper_settings,
+  ${shownNameSql} as worker_shows,
+  (select json_agg(a.application_name) from pg_stat_activity a
+   where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
+  (select json_agg(json_build_object('name', a.application_name, 'silentMs',
+      extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
+   from pg_stat_activity a where a.application_name like 'pgk %' and ${isWorkerSql}) as workers,
+  (select a.application_name from pg_locks l join pg_stat_activity a using (pid)
+   where l.granted and l.mode = 'ExclusiveLock' and ${isVoteLockSql('$2')}
+   order by ${isWorkerSessionSql} desc nulls last limit 1) as holder,
+  ${obstacleFactsSql('$2')} as obstacle_facts,
+  ${
+    withRegistry
+      ? `(select json_agg(json_build_object('name', n.name, 'seqno', n.seqno, 'is_master', n.is_master, 'is_nextmaster',
+      n.is_nextmaster, 'is_sync', n.is_sync, 'state', s.state, 'since', s.since) order by n.seqno)
+   from pgkeeper.node_info n left join pgkeeper.node_state s using (name)) as registered`
+      : 'null::json as registered'
+  }`;
+
+export const settingNames = definitions.flatMap(({ name, aliases }) => [name, ...(aliases ?? [])]);
+
+interface DetailsRow {
+  readonly server_version: number;
+  readonly clock_ms: string;
+  readonly replayed_age_ms: string | null;
+  readonly keeper_settings: Readonly<Record<string, string | null>>;
+  readonly worker_shows: string | null;
+  readonly disk_notices: readonly string[] | null;
+  readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
+  readonly holder: string | null;
+  readonly obstacle_facts: ObstacleFacts;
+  readonly registered: readonly RegisteredNode[] | null;
+}
+
+/** 'pgk STATE NAME', on a witness 'pgkw CLUSTER NAME', as voter-sessions.ts writes it. */
+function workerOf(applicationName: string): { readonly node: string; readonly state: string } | null {
+  const [, state, node] = /^pgkw? (\S+) (.+)$/s.exec(applicationName) ?? [];
+  return state === undefined || node === undefined ? null : { node, state };
+}
+
+async function observe(
+  client: pg.Client,
+  withRegistry: boolean,
+  witness: WitnessKey | null,
+  deadlineMs: number,
+): Promise<Pick<Answered, 'observation' | 'neighbours'>> {
+  if (witness === null) return { observation: await observeBy(client, 'pgkeeper', withRegistry, deadlineMs) };
+  const known = await queryWithDeadline(client, witnessTableSql, [], deadlineMs);
+  const withRow = (known.rows[0] as { readonly known: boolean }).known;
+  const values = witnessValues('pgkeeper', witness, withRow);
+  const { rows } = await queryWithDeadline(client, witnessSql(withRow), values, deadlineMs);
+  const observation = witnessObservation(rows[0] as WitnessRow);
+  const beside = await queryWithDeadline(
+    client,
+    neighboursSql(withRow),
+    neighboursValues(witness),
+    deadlineMs,
+  );
+  return { observation, neighbours: beside.rows[0] as Neighbours };
+}
+
+/** What one server tells on an open session. */
+export async function lookAt(
+  client: pg.Client,
+  withRegistry: boolean,
+  witness: WitnessKey | null,
+  deadlineMs: number,
+): Promise<Answered> {
+  const ask = (text: string, values: readonly unknown[] = []) =>
+    queryWithDeadline(client, text, values, deadlineMs);
+  // One snapshot: between row and tables a change could be seen in the one and not in the others.
+  await ask('begin isolation level repeatable read, read only; savepoint observed');
+  try {
+    const seen = await observe(client, withRegistry, witness, deadlineMs);
+    // Reading the fork point of such a server fails, and aborts the transaction, if this role may not read files.
+    if (isManualPromotion(seen.observation)) await ask('rollback to observed');
+    return await lookInside(ask, seen, withRegistry, witness);
+  } finally {
+    await ask('rollback').catch(() => undefined);
+  }
+}
+
+type Ask = (text: string, values: readonly unknown[]) => Promise<pg.QueryResult>;
+
+async function lookInside(
+  ask: Ask,
+  seen: Awaited<ReturnType<typeof observe>>,
+  withRegistry: boolean,
+  witness: WitnessKey | null,
+): Promise<Answered> {
+  const sentAt = Date.now();
+  const result = await ask(detailsSql(withRegistry), [settingNames, witness?.systemIdentifier ?? null]);
+  const roundTripMs = Date.now() - sentAt;
+  const details = result.rows[0] as DetailsRow;
+  return {
+    kind: 'answered',
+    ...seen,
+    registered: details.registered ?? [],
+    workers: (details.workers ?? []).flatMap(({ name, silentMs }) => {
+      const worker = workerOf(name);
+      return worker === null ? [] : [{ ...worker, silentMs }];
+    }),
+    voteHolder: details.holder === null ? null : (workerOf(details.holder)?.node ?? details.holder),
+    obstacleFacts: details.obstacle_facts,
+    serverVersion: details.server_version,
+    clockOffsetMs: Number(details.clock_ms) - (sentAt + roundTripMs / 2),
+    roundTripMs,
+    replayedAgeMs: details.replayed_age_ms === null ? null : Math.max(0, Number(details.replayed_age_ms)),
+    keeperSettings: details.keeper_settings,
+    workerSettings: shownSettingsOf(details.worker_shows),
+    diskNotices: details.disk_notices ?? [],
+  };
+}

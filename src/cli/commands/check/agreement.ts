@@ -1,0 +1,209 @@
+/** Settings that every node must have alike, since any of them may be master next. Pure: looks and facts in, findings out. */
+import { placeOf } from '../../../core/formats/conninfo.js';
+import type { Wish } from '../../../core/model/master-state.js';
+import type { Registry } from '../../../core/model/types.js';
+import { resolveWish } from '../../../core/replication/sync-plan.js';
+import type { ShownSettings } from '../../../postgres/worker-settings.js';
+import type { LoadedSettings } from '../../../settings/load.js';
+import { parseConsoles } from '../../../settings/pgbouncer.js';
+import type { SettingName } from '../../../settings/settings.js';
+import { formatDuration } from '../../../text/duration.js';
+import { answered, type ClusterLook, settingsOfNode } from '../../cluster/cluster-poll.js';
+import type { ServerFacts } from './facts.js';
+import { about, type Finding } from './finding.js';
+
+export function findingsOfAgreement(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+  return [
+    ...timeFindings(cluster),
+    ...wishFindings(cluster, facts),
+    ...consoleFindings(cluster),
+    ...clientFindings(cluster, facts),
+  ];
+}
+
+const places =
+  ' in postgresql.conf, then SELECT pg_reload_conf(); a flag, the environment or a --config file of a worker may say otherwise (pgkeeper check on its host shows it)';
+
+/** Any node may become master and hold a lease of its own length; no other may promote before that has run out. */
+function timeFindings(cluster: ClusterLook): readonly Finding[] {
+  const found: Finding[] = [];
+  const times = cluster.nodes.flatMap((node) => {
+    const look = answered(node);
+    if (look === null || node.voter.kind !== 'node') return [];
+    const { settings, problems } = settingsOfNode(look, node.voter.name);
+    for (const problem of problems)
+      found.push(
+        about(
+          'problem',
+          node.voter.name,
+          'settings',
+          problem,
+          'correct it in postgresql.conf, then SELECT pg_reload_conf();',
+        ),
+      );
+    if (settings === null) return [];
+    return [
+      {
+        name: node.voter.name,
+        lease: settings.leaseTtlMs,
+        failover: settings.keepaliveTimeMs * settings.keepaliveCount,
+      },
+    ];
+  });
+  const longest = times.reduce<(typeof times)[number] | null>(
+    (a, b) => (a === null || b.lease > a.lease ? b : a),
+    null,
+  );
+  const shortest = times.reduce<(typeof times)[number] | null>(
+    (a, b) => (a === null || b.failover < a.failover ? b : a),
+    null,
+  );
+  if (longest === null || shortest === null) return found;
+  if (longest.lease >= shortest.failover)
+    found.push(
+      about(
+        'problem',
+        null,
+        'lease_ttl',
+        `lease_ttl is ${formatDuration(longest.lease)} on ${longest.name}, but T is only ${formatDuration(shortest.failover)} on ${shortest.name}`,
+        `give every node the same pg_keeper.keepalive_time, keepalive_count and lease_ttl${places}`,
+      ),
+    );
+  else if (new Set(times.map((time) => `${time.lease} ${time.failover}`)).size > 1) {
+    const textOf = (time: (typeof times)[number]) =>
+      `${time.name} T = ${formatDuration(time.failover)}, lease_ttl = ${formatDuration(time.lease)}`;
+    const list = times.map(textOf).join('; ');
+    found.push(
+      about(
+        'warning',
+        null,
+        'keepalive_time',
+        `the nodes have different settings: ${list}`,
+        `give every node the same${places}`,
+      ),
+    );
+  } else if (found.length === 0)
+    found.push(
+      about(
+        'ok',
+        null,
+        'lease_ttl',
+        `T = ${formatDuration(shortest.failover)}, lease_ttl = ${formatDuration(longest.lease)} on every node`,
+      ),
+    );
+  return found;
+}
+
+const shared: readonly (readonly [SettingName, (settings: ShownSettings) => string])[] = [
+  ['keepalive_time', ({ keepaliveTimeMs }) => formatDuration(keepaliveTimeMs)],
+  ['keepalive_count', ({ keepaliveCount }) => String(keepaliveCount)],
+  ['lease_ttl', ({ leaseTtlMs }) => formatDuration(leaseTtlMs)],
+  ['priority', ({ priority }) => String(priority)],
+  ['quorum', ({ quorum }) => quorum],
+];
+
+/** The settings that `check` has found are those of its own flags and environment; the worker may have others. */
+export function ownWorkerFindings(
+  { settings }: Pick<LoadedSettings, 'settings'>,
+  cluster: ClusterLook,
+): readonly Finding[] {
+  if (settings === null) return [];
+  const own = cluster.nodes.find(({ voter }) => voter.name === settings.nodeName);
+  const shown = answered(own)?.workerSettings ?? null;
+  if (shown === null) return [];
+  const differing = shared.filter(([, textOf]) => textOf(shown) !== textOf(settings));
+  if (differing.length === 0) return [];
+  const list = differing.map(([name, textOf]) => `${name} ${textOf(shown)} (not ${textOf(settings)})`);
+  return [
+    about(
+      'warning',
+      settings.nodeName,
+      'settings',
+      `its worker goes by other settings than those below: ${list.join(', ')}`,
+      'its flags, environment or --config file say so, which this command was not given; or it has yet to take up a change (10 s)',
+    ),
+  ];
+}
+
+/**
+ * A new master goes by its own files, and by what the last one wished only where they say nothing. So for each other node: would it wish
+ * the same by its files as by the master's?
+ */
+function wishFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+  const master = facts.find(({ name }) => name === registry.master);
+  if (master === undefined) return [];
+  const inFiles = (master.syncWish ?? '').trim() !== '';
+  const wish = (inFiles ? master.syncWish : registry.syncWish) ?? '';
+  const there = inFiles ? `in those of ${master.name}` : `in force on ${master.name}`;
+  return facts.flatMap(({ name, syncWish }) => {
+    if (name === master.name || syncWish === null || syncWish.trim() === '') return [];
+    const own = wishAfter(registry, master.name, name, syncWish);
+    const theirs = wishAfter(registry, master.name, name, wish);
+    // One that cannot be used has a finding of its own.
+    if (own === null || theirs === null || own === theirs) return [];
+    return [
+      about(
+        'problem',
+        name,
+        'synchronous_standby_names',
+        `synchronous_standby_names is '${syncWish}' in its files and '${wish}' ${there}: a failover to ${name} would change who must have every commit`,
+        `in postgresql.conf of ${name}: synchronous_standby_names = '${wish.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`,
+      ),
+    ];
+  });
+}
+
+/** What `text` means when `next` has taken over from `last`, in one spelling. Null = it cannot be used. */
+function wishAfter(registry: Registry, last: string, next: string, text: string | null): string | null {
+  const wish = resolveWish(text ?? '', next, last, registry.nodes);
+  return wish.kind === 'refused' ? null : spellingOf(wish);
+}
+
+/** Only FIRST minds the order. */
+function spellingOf({ method, needed, members }: Wish): string {
+  return JSON.stringify([method, needed, method === 'quorum' ? [...members].sort() : members]);
+}
+
+/** The master pauses clients before a switchover, and the next one lets them go on. */
+function consoleFindings(cluster: ClusterLook): readonly Finding[] {
+  const consoles = cluster.nodes.flatMap((node) => {
+    const look = answered(node);
+    if (look === null || node.voter.kind !== 'node') return [];
+    const parsed = parseConsoles(look.keeperSettings['pgbouncer'] ?? '');
+    // One that cannot be read has a finding of its own.
+    if (parsed.kind === 'problem') return [];
+    return [{ name: node.voter.name, places: parsed.conninfos.map(placeOf).sort().join(', ') || 'none' }];
+  });
+  if (new Set(consoles.map((one) => one.places)).size < 2) return [];
+  const list = consoles.map((one) => `${one.name} ${one.places}`).join('; ');
+  return [
+    about(
+      'warning',
+      null,
+      'pgbouncer',
+      `pg_keeper.pgbouncer differs between the servers: ${list}; after a switchover the new master resumes only the clients of those that it knows`,
+      'name the same in postgresql.conf of every server, then SELECT pg_reload_conf(); or in the environment of every worker alone',
+    ),
+  ];
+}
+
+/** Clients come with the master's place to a server that nobody has asked before whether it lets them in. */
+function clientFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+  const rulesOf = (name: string | null) => facts.find((one) => one.name === name)?.clientRules ?? null;
+  const wanted = rulesOf(registry.master);
+  if (wanted === null) return [];
+  return facts.flatMap(({ name }) => {
+    const own = rulesOf(name);
+    const missing = own === null ? [] : [...new Set(wanted)].filter((rule) => !own.includes(rule));
+    if (missing.length === 0) return [];
+    return [
+      about(
+        'warning',
+        name,
+        'pg_hba.conf',
+        `pg_hba.conf of ${registry.master} lets in clients by lines that ${name} does not have: after a failover to it they may be refused`,
+        ['in pg_hba.conf there, then SELECT pg_reload_conf();', ...missing].join('\n'),
+      ),
+    ];
+  });
+}

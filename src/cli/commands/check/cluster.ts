@@ -1,0 +1,192 @@
+/** What must fit between the servers of a cluster: order of limits, settings, reachability, votes. Pure: looks and facts in, findings out. */
+import { formatDuration } from '../../../text/duration.js';
+import { answered, type ClusterLook } from '../../cluster/cluster-poll.js';
+import { replayObstacles } from '../../cluster/obstacles.js';
+import { failureText } from '../../connection/failure-text.js';
+import { findingsOfAgreement } from './agreement.js';
+import type { Reach, ServerFacts } from './facts.js';
+import { about, type Finding } from './finding.js';
+import { limitFindings } from './limits.js';
+import { findingsOfQuorum } from './quorum.js';
+import { registryFindings } from './registry.js';
+import { slotFindings } from './slots.js';
+import { syncFindings } from './sync.js';
+import { traceFindings } from './traces.js';
+
+export function findingsOfCluster(
+  cluster: ClusterLook,
+  facts: readonly ServerFacts[],
+  reach: readonly Reach[],
+): readonly Finding[] {
+  return [
+    ...silentFindings(cluster, reach),
+    ...limitFindings(facts),
+    ...versionFindings(facts),
+    ...streamingFindings(cluster, facts),
+    ...nameFindings(cluster),
+    ...findingsOfAgreement(cluster, facts),
+    ...clockFindings(cluster),
+    ...reachFindings(cluster, reach),
+    ...slotFindings(cluster, facts),
+    ...registryFindings(cluster),
+    ...findingsOfQuorum(cluster),
+    ...syncFindings(cluster),
+    ...traceFindings(cluster, facts),
+  ];
+}
+
+/** Peers that reach a server which this host does not make it a matter of this host alone. */
+function silentFindings(cluster: ClusterLook, reach: readonly Reach[]): readonly Finding[] {
+  return cluster.nodes.flatMap(({ voter, look }) => {
+    if (look.kind === 'answered') return [];
+    const asked = reach.filter((one) => one.to === voter.name);
+    const reaching = asked.filter((one) => one.reached).map((one) => one.from);
+    if (reaching.length > 0 && reaching.length === asked.length) {
+      const text = `cannot be reached from here (${failureText(look.failure)}), but ${reaching.join(', ')} can`;
+      return [about('warning', voter.name, 'reachability', text, 'run pgkeeper check on its own host too')];
+    }
+    const nor =
+      asked.length === 0
+        ? ''
+        : `, nor from ${asked
+            .filter((one) => !one.reached)
+            .map((one) => one.from)
+            .join(', ')}`;
+    return [
+      about(
+        'problem',
+        voter.name,
+        'reachability',
+        `cannot be reached from here${nor}: ${failureText(look.failure)}`,
+        look.failure.kind === 'auth'
+          ? `that server runs, and takes neither that user nor password: correct user and password in its conninfo in pgkeeper.${voter.kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`
+          : `start that server, if it is down; if it has moved, its conninfo in pgkeeper.${voter.kind}_info must lead there`,
+      ),
+    ];
+  });
+}
+
+function versionFindings(facts: readonly ServerFacts[]): readonly Finding[] {
+  const versions = [...new Set(facts.map((one) => one.versionNum))];
+  if (versions.length < 2) return [];
+  const list = facts.map((one) => `${one.name} ${one.version}`).join(', ');
+  return [
+    about(
+      'warning',
+      null,
+      'version',
+      `the servers have different versions: ${list}`,
+      'install the same minor version everywhere',
+    ),
+  ];
+}
+
+/** One stream per name, and each standby streams from the present master. */
+function streamingFindings(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+  const master = facts.find((one) => one.name === cluster.registry.master && !one.inRecovery);
+  if (master === undefined) return [];
+  const found: Finding[] = [];
+  for (const { voter, look } of cluster.nodes) {
+    if (voter.kind !== 'node' || voter.name === master.name || look.kind === 'silent') continue;
+    const rows = master.streaming.filter((row) => row.name === voter.name);
+    if (rows.length > 1)
+      found.push(
+        about(
+          'problem',
+          voter.name,
+          'application_name',
+          `${rows.length} servers stream from ${master.name} as "${voter.name}"`,
+          'give each standby an application_name of its own in primary_conninfo',
+        ),
+      );
+    if (rows.length === 1 && rows[0]?.state === 'streaming') continue;
+    if (rows.length <= 1)
+      found.push(
+        about(
+          'problem',
+          voter.name,
+          'streaming',
+          rows.length === 0
+            ? `does not stream from ${master.name} under its name`
+            : `is connected to ${master.name} but does not stream yet (${rows[0]?.state ?? 'state hidden'})`,
+          replayObstacles(cluster).find(({ node }) => node === voter.name)?.mend ??
+            `on ${voter.name}: see its log, and primary_conninfo with application_name=${voter.name}`,
+        ),
+      );
+  }
+  return found;
+}
+
+/** pg_keeper.node_name of each server is the name it is registered under. */
+function nameFindings(cluster: ClusterLook): readonly Finding[] {
+  return cluster.nodes.flatMap((node) => {
+    const look = answered(node);
+    const { name, kind } = node.voter;
+    if (look === null || kind !== 'node' || look.observation.nodeName === name) return [];
+    const mend = `in postgresql.conf of ${name}: pg_keeper.node_name = '${name.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`;
+    return look.observation.nodeName === null
+      ? [
+          about(
+            'warning',
+            name,
+            'node_name',
+            'pg_keeper.node_name is not set in its files; its worker must get it as --node-name',
+            mend,
+          ),
+        ]
+      : [
+          about(
+            'problem',
+            name,
+            'node_name',
+            `pg_keeper.node_name is '${look.observation.nodeName}' there, but it is registered as "${name}"`,
+            cluster.nodes.some(({ voter }) => voter.name === look.observation.nodeName)
+              ? `its conninfo leads to the server of ${look.observation.nodeName}: correct it in pgkeeper.node_info; if it does not, ${mend}`
+              : mend,
+          ),
+        ];
+  });
+}
+
+/** No decision compares clocks; times in logs and events do. */
+const clockToleranceMs = 1000;
+
+function clockFindings(cluster: ClusterLook): readonly Finding[] {
+  return cluster.nodes.flatMap(({ voter, look }) => {
+    if (look.kind !== 'answered') return [];
+    const surelyMs = Math.abs(look.clockOffsetMs) - look.roundTripMs / 2;
+    if (surelyMs <= clockToleranceMs) return [];
+    const direction = look.clockOffsetMs > 0 ? 'ahead of' : 'behind';
+    const by = formatDuration(Math.round(Math.abs(look.clockOffsetMs)));
+    return [
+      about(
+        'warning',
+        voter.name,
+        'clock',
+        `its clock is ${by} ${direction} this host's; decisions do not depend on it, times in events do`,
+        'run a time service (chrony, systemd-timesyncd) on every host',
+      ),
+    ];
+  });
+}
+
+function reachFindings(cluster: ClusterLook, reach: readonly Reach[]): readonly Finding[] {
+  const silent = new Set(
+    cluster.nodes.flatMap(({ voter, look }) => (look.kind === 'silent' ? [voter.name] : [])),
+  );
+  // A server that does not answer here either has its own finding.
+  const lost = reach.filter((one) => !one.reached && !silent.has(one.to));
+  if (lost.length === 0)
+    return reach.length === 0 || silent.size > 0
+      ? []
+      : [about('ok', null, 'reachability', 'every node reaches every other, both ways')];
+  return lost.map(({ from, to, problem }) =>
+    about(
+      'problem',
+      from,
+      'reachability',
+      `does not reach ${to} with the conninfo registered for ${to}${problem === null ? '' : ` (${problem})`}`,
+      `on the host of ${from}: psql with that conninfo shows why (network, listen_addresses, pg_hba.conf of ${to}, password, postgresql-contrib)`,
+    ),
+  );
+}

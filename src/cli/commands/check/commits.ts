@@ -1,0 +1,45 @@
+/** Settings of one server under which an acknowledged commit can be lost although synchronous replication is wished, or no hold stops one. */
+import { type ServerFacts, settingOf } from './facts.js';
+import { type Finding, finding } from './finding.js';
+
+export function commitFindings(facts: ServerFacts): readonly Finding[] {
+  const isWished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
+  return isWished ? [...waitFindings(facts), ...archiveFindings(facts)] : holdFindings(facts);
+}
+
+const topic = 'synchronous_commit';
+const mend = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
+const waitsForNobody = (value: string | null) => value === 'off' || value === 'local';
+
+/** Without synchronous replication a worker still holds commits, where it cannot end its server or must not yet. */
+function holdFindings(facts: ServerFacts): readonly Finding[] {
+  const value = settingOf(facts, topic);
+  if (!waitsForNobody(value)) return [];
+  const text = `${topic} is ${value}: no worker can hold such commits back, so after several faults at once two servers may acknowledge them (docs/limits.md)`;
+  return [finding('warning', facts, topic, text, mend)];
+}
+
+function waitFindings(facts: ServerFacts): readonly Finding[] {
+  const value = settingOf(facts, topic);
+  if (value === 'remote_write') {
+    const text = `${topic} is ${value}: a standby confirms a commit before it is on its disk, and a power cut there can lose it`;
+    return [finding('warning', facts, topic, text, mend)];
+  }
+  if (!waitsForNobody(value)) return [];
+  const text = `${topic} is ${value}: commits do not wait for the standbys that synchronous_standby_names names`;
+  return [finding('problem', facts, topic, text, mend)];
+}
+
+/** See P41 in docs/internals/postgresql.md. The command itself is not shown: it may hold a secret. */
+function archiveFindings(facts: ServerFacts): readonly Finding[] {
+  if (settingOf(facts, 'restore_command') === '') return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      'restore_command',
+      'restore_command is set: at its start a standby follows the newest timeline in the archive, also that of a promotion that failed, and can drop commits it has confirmed (docs/backups.md)',
+      "where replication slots keep enough WAL: ALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf();",
+    ),
+  ];
+}

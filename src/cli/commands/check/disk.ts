@@ -1,0 +1,33 @@
+/** Stalled and full disks, as the workers report them. Pure. */
+import { type DiskTrouble, troubleIn } from '../../../postgres/disk-notices.js';
+import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from './finding.js';
+
+const places: Readonly<Record<DiskTrouble['place'], string>> = {
+  data: 'the data directory',
+  wal: 'pg_wal',
+};
+
+const texts: Readonly<Record<DiskTrouble['kind'], { readonly fact: string; readonly advice: string }>> = {
+  stalled: {
+    fact: 'accepts no writes',
+    advice: 'check the storage of that host; if it was frozen with fsfreeze, thaw it',
+  },
+  full: { fact: 'is full', advice: 'make room on that disk, but never delete files from pg_wal' },
+};
+
+export function diskTroubleOf({ nodes }: ClusterLook, name: string): DiskTrouble | null {
+  const notices = nodes.flatMap(({ look }) => (look.kind === 'answered' ? (look.diskNotices ?? []) : []));
+  return troubleIn(notices, name);
+}
+
+export function diskFindings(cluster: ClusterLook): readonly Finding[] {
+  return cluster.registry.nodes.flatMap(({ name }) => {
+    const trouble = diskTroubleOf(cluster, name);
+    if (trouble === null) return [];
+    const { fact, advice } = texts[trouble.kind];
+    return [
+      about('problem', name, 'disk', `the disk of ${places[trouble.place]} on ${name} ${fact}`, advice),
+    ];
+  });
+}

@@ -1,0 +1,289 @@
+/** What `pgkeeper check` has to know of one server: read once, in one short session. Judging is server.ts and cluster.ts. */
+import type pg from 'pg';
+import { openClient, queryWithDeadline, targetOf } from '../../../postgres/connect.js';
+import { configuredStandbyNamesSql, fileSettingNameSql } from '../../../postgres/file-settings.js';
+import { lostSlot } from '../../../postgres/observation.js';
+import { pollThrough } from '../../../postgres/probe.js';
+import { type InstalledSchema, installedSchema, judgeSchema } from '../../../postgres/schema-version.js';
+import { messageOf } from '../../../text/error-text.js';
+import { programVersion } from '../../terminal/version.js';
+import { missingRightsSql } from './missing-rights.js';
+
+export interface ServerSetting {
+  readonly value: string;
+  /** As in pg_settings.source; null = hidden from this role. */
+  readonly source: string | null;
+  /** The value after the next restart, where the configuration files have another one than is in force. */
+  readonly afterRestart?: string;
+}
+
+export interface Streaming {
+  readonly name: string;
+  readonly state: string | null;
+}
+
+export interface ServerContext {
+  readonly programVersion: string;
+  /** Nodes registered besides this one. */
+  readonly others: readonly string[];
+  readonly registered: boolean;
+  /** The conninfo that workers use to reach it holds a password. */
+  readonly hasPassword: boolean;
+}
+
+export interface ServerSlot {
+  readonly name: string;
+  readonly lost: boolean;
+  /** A logical one on a standby that nobody uses, and that PostgreSQL does not keep in step with the master's. */
+  readonly stranded?: boolean;
+}
+
+export interface ServerFacts {
+  /** Registered name, or how the server is called in messages. */
+  readonly name: string;
+  readonly version: string;
+  readonly versionNum: number;
+  readonly inRecovery: boolean;
+  readonly database: string;
+  readonly settings: Readonly<Record<string, ServerSetting>>;
+  readonly role: string;
+  readonly superuser: boolean;
+  readonly replication: boolean;
+  /**
+   * Of what deploy/grants.sql gives; empty for a superuser, and before PostgreSQL 15, where nobody else will do. Null = not asked:
+   * the objects are of another release, and that file wants its own.
+   */
+  readonly missingRights: readonly string[] | null;
+  readonly dblink: boolean;
+  /** May open a connection to another server without a password. */
+  readonly dblinkWithoutPassword: boolean;
+  readonly schema: InstalledSchema;
+  readonly receiver: {
+    readonly status: string | null;
+    readonly host: string | null;
+    readonly port: number | null;
+    readonly name: string | null;
+  } | null;
+  readonly streaming: readonly Streaming[];
+  /** Replication slots of every kind. */
+  readonly slots: readonly ServerSlot[];
+  readonly replayPaused: boolean;
+  /** synchronous_standby_names of the user's own files, when this role may read them. */
+  readonly syncWish: string | null;
+  /** Where the files have a mistake for which PostgreSQL takes nothing over, and which; null = none, or hidden from this role. */
+  readonly fileMistake: string | null;
+  /** Ordinary connections still free. */
+  readonly freeConnections: number;
+  /** Lines of pg_hba.conf that let clients of other hosts in; null = hidden from this role. */
+  readonly clientRules: readonly string[] | null;
+}
+
+const settingNames = [
+  'hot_standby',
+  'wal_level',
+  'wal_log_hints',
+  'data_checksums',
+  'full_page_writes',
+  'max_wal_senders',
+  'max_replication_slots',
+  'max_slot_wal_keep_size',
+  'max_connections',
+  'max_worker_processes',
+  'max_prepared_transactions',
+  'max_locks_per_transaction',
+  'synchronous_standby_names',
+  'synchronous_commit',
+  'primary_conninfo',
+  'restore_command',
+  'recovery_min_apply_delay',
+  'recovery_target_timeline',
+  'wal_retrieve_retry_interval',
+  'allow_alter_system',
+  'session_replication_role',
+  'log_statement',
+  'log_min_duration_statement',
+  'log_min_duration_sample',
+  'log_transaction_sample_rate',
+  'auto_explain.log_nested_statements',
+  'track_activities',
+] as const;
+
+/** `synced` is a column from 17 on. */
+const strandedSlot = `(pg_is_in_recovery() and slot_type = 'logical' and not active and (to_jsonb(s) ->> 'synced') is distinct from 'true')`;
+
+const factsSql = `
+select current_setting('server_version') as version, current_setting('server_version_num')::int as version_num,
+  pg_is_in_recovery() as in_recovery, current_database() as database, current_user as role,
+  r.rolsuper as superuser, r.rolreplication as replication,
+  (select json_object_agg(n.name, json_build_object('value', coalesce(current_setting(n.name, true), ''), 'source', s.source))
+   from unnest($1::text[]) as n(name) left join pg_settings s using (name)
+   where n.name <> 'primary_conninfo' or pg_has_role('pg_read_all_settings', 'usage')) as settings,
+  exists (select from pg_extension where extname = 'dblink') as dblink,
+  coalesce((select has_function_privilege(p.oid, 'execute') from pg_proc p join pg_extension e on e.extname = 'dblink'
+    join pg_depend d on d.objid = p.oid and d.refobjid = e.oid and d.deptype = 'e'
+    where p.proname = 'dblink_connect_u' and p.pronargs = 2), false) as dblink_without_password,
+  (select json_build_object('status', w.status, 'host', w.sender_host, 'port', w.sender_port, 'conninfo', w.conninfo)
+   from pg_stat_wal_receiver w) as receiver,
+  (select json_agg(json_build_object('name', application_name, 'state', state)) from pg_stat_replication) as streaming,
+  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'stranded', ${strandedSlot}))
+   from pg_replication_slots s where not temporary) as slots,
+  case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end as replay_paused,
+  current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0) -- 16 and newer
+    - (select count(*)::int from pg_stat_activity where backend_type = 'client backend') as free_connections
+from pg_roles r where r.rolname = current_user`;
+
+const wishSql = configuredStandbyNamesSql('pg_file_settings');
+
+const afterRestartSql = `select s.name, coalesce(f.setting, s.boot_val) as value from pg_settings s
+  left join lateral (select setting from pg_file_settings where ${fileSettingNameSql} = s.name order by seqno desc limit 1) f on true
+  where s.name = any($1) and s.context = 'postmaster' and s.source <> 'command line'
+    and (f.setting is not null or s.source = 'configuration file') and coalesce(f.setting, s.boot_val) <> s.setting`;
+
+/** A superuser or a role with REPLICATION can copy the whole server anyway, and is left out. */
+const conninfoReadersSql = `select r.rolname as name from pg_roles r
+  where not r.rolsuper and not r.rolreplication and r.rolname !~ '^pg_' and exists (
+    select from pg_roles g where pg_has_role(r.oid, g.oid, 'member') and has_schema_privilege(g.oid, 'pgkeeper', 'usage')
+      and (has_column_privilege(g.oid, 'pgkeeper.node_info', 'conninfo', 'select')
+        or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'nodes', 'select')
+        or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'voters', 'select')))
+  order by 1`;
+
+const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || name, ': ', error) as mistake from pg_file_settings
+  where error is not null and not exists (select from pg_file_settings where applied) order by seqno limit 1`;
+
+const clientRulesSql = `
+select concat_ws(' ', type, array_to_string(database, ','), array_to_string(user_name, ','), address, netmask, auth_method,
+  array_to_string(options, ' ')) as rule
+from pg_hba_file_rules
+where error is null and type like 'host%' and auth_method <> 'reject' and database <> '{replication}'
+  and address not in ('127.0.0.1', '::1', 'localhost', 'samehost')`;
+
+interface FactsRow {
+  readonly version: string;
+  readonly version_num: number;
+  readonly in_recovery: boolean;
+  readonly database: string;
+  readonly role: string;
+  readonly superuser: boolean;
+  readonly replication: boolean;
+  readonly settings: Readonly<Record<string, ServerSetting>>;
+  readonly dblink: boolean;
+  readonly dblink_without_password: boolean;
+  readonly receiver: {
+    status: string | null;
+    host: string | null;
+    port: number | null;
+    conninfo: string | null;
+  } | null;
+  readonly streaming: readonly Streaming[] | null;
+  readonly slots: readonly ServerSlot[] | null;
+  readonly replay_paused: boolean;
+  readonly free_connections: number;
+}
+
+const factsDeadlineMs = 5000;
+
+export async function factsOf(client: pg.Client, name: string): Promise<ServerFacts> {
+  const ask = async (sql: string, values: readonly unknown[] = []) =>
+    (await queryWithDeadline(client, sql, values, factsDeadlineMs)).rows as readonly Record<
+      string,
+      unknown
+    >[];
+  const [row] = (await ask(factsSql, [settingNames])) as unknown as readonly FactsRow[];
+  if (row === undefined) throw new Error('the server told nothing of itself');
+  const schema = await installedSchema((sql) => ask(sql));
+  const missingRights = async () => {
+    if (row.superuser || row.version_num < 150_000) return [];
+    if (judgeSchema(schema, programVersion()).kind === 'differs') return null;
+    return (await ask(missingRightsSql)).map(({ missing }) => String(missing));
+  };
+  const wish = await ask(wishSql).catch(() => []);
+  const mistake = await ask(fileMistakeSql).catch(() => []);
+  const clientRules = await ask(clientRulesSql).catch(() => null);
+  const settings = { ...row.settings };
+  for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(() => [])) {
+    const setting = settings[String(name)];
+    if (setting !== undefined) settings[String(name)] = { ...setting, afterRestart: String(value) };
+  }
+  return {
+    name,
+    version: row.version,
+    versionNum: row.version_num,
+    inRecovery: row.in_recovery,
+    database: row.database,
+    settings,
+    role: row.role,
+    superuser: row.superuser,
+    replication: row.replication,
+    missingRights: await missingRights(),
+    dblink: row.dblink,
+    dblinkWithoutPassword: row.superuser || row.dblink_without_password,
+    schema,
+    receiver: row.receiver === null ? null : { ...row.receiver, name: receiverName(row.receiver.conninfo) },
+    streaming: row.streaming ?? [],
+    slots: row.slots ?? [],
+    replayPaused: row.replay_paused,
+    syncWish: (wish[0]?.['setting'] as string | null | undefined) ?? null,
+    fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,
+    freeConnections: row.free_connections,
+    clientRules: clientRules?.map(({ rule }) => String(rule)) ?? null,
+  };
+}
+
+/** The roles that can read the registered conninfos. Empty if this role may not use the schema. */
+export async function conninfoReaders(client: pg.Client): Promise<readonly string[]> {
+  const result = await queryWithDeadline(client, conninfoReadersSql, [], factsDeadlineMs).catch(() => null);
+  return (result?.rows ?? []).map(({ name }) => String(name));
+}
+
+/** As pgkeeper.receiver_name: values stand without quotes in pg_stat_wal_receiver, a keyword ends each. */
+function receiverName(conninfo: string | null): string | null {
+  if (conninfo === null) return null;
+  const part = (keyword: string) => new RegExp(`(?:^| )${keyword}=(.*?)(?= [a-z_]+=|$)`).exec(conninfo)?.[1];
+  return part('application_name') ?? part('fallback_application_name') ?? null;
+}
+
+export interface Reach {
+  readonly from: string;
+  readonly to: string;
+  readonly reached: boolean;
+  /** Why it could not even be asked. */
+  readonly problem: string | null;
+}
+
+const pollMs = 2000;
+
+/** Asks a server, over dblink, whether it reaches the others: the same question workers ask each other. */
+export async function reachFrom(
+  client: pg.Client,
+  from: string,
+  others: readonly { readonly name: string; readonly conninfo: string }[],
+): Promise<readonly Reach[]> {
+  const found: Reach[] = [];
+  for (const { name, conninfo } of others) {
+    try {
+      const reached = await pollThrough(client, conninfo, pollMs, pollMs * 3);
+      found.push({ from, to: name, reached, problem: null });
+    } catch (error) {
+      const problem = messageOf(error);
+      found.push({ from, to: name, reached: false, problem });
+    }
+  }
+  return found;
+}
+
+export function openFor(conninfo: string): Promise<pg.Client> {
+  return openClient(conninfo, { applicationName: 'pgkeeper check', connectTimeoutMs: factsDeadlineMs });
+}
+
+/** host:port of a conninfo, for messages. */
+export function addressText(conninfo: string): string {
+  const { host, port } = targetOf(conninfo);
+  return host.startsWith('/') ? `${host}/.s.PGSQL.${port}` : `${host}:${port}`;
+}
+
+/** Value of a server setting; empty where the server has none of that name. */
+export function settingOf(facts: ServerFacts, name: string): string {
+  return facts.settings[name]?.value ?? '';
+}

@@ -1,0 +1,205 @@
+/**
+ * Could every node stream from every other, were that one the master? Tried over the streaming protocol, from the node's own server and
+ * with what a worker would point it there with: pg_hba.conf, passwords and ~/.pgpass need not be the same on every host, and a
+ * candidate whom the others cannot follow is never promoted.
+ */
+import type pg from 'pg';
+import { followConninfo } from '../../../core/detection/following.js';
+import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
+import type { Observation, Voter } from '../../../core/model/types.js';
+import { ConninfoError, openClient, queryWithDeadline } from '../../../postgres/connect.js';
+import { classifyFailure, sqlStateOf } from '../../../postgres/failure.js';
+import { answered, type ClusterLook } from '../../cluster/cluster-poll.js';
+import { failureText } from '../../connection/failure-text.js';
+import { openFor } from './facts.js';
+import { about, type Finding } from './finding.js';
+
+export interface Refusal {
+  readonly from: string;
+  /** As its registered conninfo has it; '' = none. */
+  readonly fromHost: string;
+  readonly to: string;
+  readonly user: string;
+  readonly reason: string;
+  /** False: only this host was refused, with what `from` streams with. */
+  readonly isCertain: boolean;
+}
+
+/** What the tries of all nodes have shown. */
+export interface Following {
+  readonly refusals: readonly Refusal[];
+  /** Only this host could try for them, with its own password file. */
+  readonly untold: readonly string[];
+}
+
+interface Node {
+  readonly voter: Voter;
+  readonly observation: Observation;
+}
+
+/** `here`: the node whose server is on this host; null = none, or it cannot be told. */
+export async function followingFindings(
+  cluster: ClusterLook,
+  here: string | null,
+): Promise<readonly Finding[]> {
+  const nodes = cluster.nodes.flatMap((node): readonly Node[] => {
+    const look = answered(node);
+    return look === null || node.voter.kind !== 'node'
+      ? []
+      : [{ voter: node.voter, observation: look.observation }];
+  });
+  if (nodes.length < 2) return [];
+  const tried = await Promise.all(nodes.map((from) => followingOf(from, nodes, here)));
+  return judgeFollowing({
+    refusals: tried.flatMap(({ refusals }) => refusals),
+    untold: tried.flatMap(({ untold }) => untold),
+  });
+}
+
+async function followingOf(from: Node, nodes: readonly Node[], here: string | null): Promise<Following> {
+  const found: Refusal[] = [];
+  let isUntold = false;
+  const { name, conninfo: own } = from.voter;
+  const client = await openFor(own).catch(() => null);
+  // Who cannot be asked has a finding of its own.
+  if (client === null) return { refusals: [], untold: [] };
+  try {
+    for (const to of nodes) {
+      if (to === from || to.observation.replication.some((row) => row.name === name)) continue;
+      const conninfo = conninfoTowards(from, to);
+      const there = await tryThere(client, conninfo);
+      const reason = there === 'untold' ? await tryHere(conninfo) : there;
+      isUntold ||= there === 'untold' && name !== here;
+      if (reason === null) continue;
+      found.push({
+        from: name,
+        fromHost: keywordOf(own, 'hostaddr') ?? keywordOf(own, 'host') ?? '',
+        to: to.voter.name,
+        user: keywordOf(conninfo, 'user') ?? 'postgres',
+        reason,
+        isCertain: there !== 'untold' || name === here,
+      });
+    }
+  } finally {
+    client.end().catch(() => undefined);
+  }
+  return { refusals: found, untold: isUntold ? [name] : [] };
+}
+
+/** As the freeze of an election writes it, under a name that nobody takes for a standby. */
+function conninfoTowards(from: Node, to: Node): string {
+  const { primaryConninfo } = from.observation;
+  const written = followConninfo(from.voter, primaryConninfo, to.voter, '', to.observation.primaryConninfo);
+  const name = { application_name: 'pgkeeper check', fallback_application_name: null };
+  // By this name of a database PostgreSQL's receiver looks into ~/.pgpass.
+  return withKeywords(written, { ...name, connect_timeout: '2', dbname: 'replication' });
+}
+
+const askMs = 2000;
+/**
+ * Silence is a matter of reachability, and a full server has refused nobody's name. A server that answers a
+ * statement with an error has accepted the connection: a WAL sender takes no SQL.
+ */
+const saysNothing = /no answer in time|max_wal_senders|^the server answered with an error/;
+/** As pgkeeper.connection_failure words it. */
+const wantsPassword = /^dblink asks a role that is not superuser/;
+
+/** Why the other server refuses; null = it does not. 'untold': this role may not try it without a password. */
+async function tryThere(client: pg.Client, conninfo: string): Promise<string | null> {
+  try {
+    // With a bound of its own the session asks by itself; another encoding than the database's would be set by SQL, which is refused.
+    await queryWithDeadline(client, `set statement_timeout = ${askMs + 1000}`, [], askMs);
+    const { rows } = await queryWithDeadline(
+      client,
+      `select pgkeeper.ask($1 || ' replication=true client_encoding=' || getdatabaseencoding(), 'SHOW server_version', $2) ->> 'failure' as failure`,
+      [conninfo, askMs],
+      askMs * 3,
+    );
+    const { failure } = rows[0] as { readonly failure: string | null };
+    if (failure === null || saysNothing.test(failure)) return null;
+    if (!wantsPassword.test(failure)) return failure;
+    // One that has a password was let in without being asked for it.
+    return keywordOf(conninfo, 'password') === undefined ? 'untold' : null;
+  } catch {
+    return null;
+  }
+}
+
+async function tryHere(conninfo: string): Promise<string | null> {
+  try {
+    // PostgreSQL's receiver has no PGPASSWORD of the one who runs this command.
+    const options = {
+      applicationName: 'pgkeeper check',
+      connectTimeoutMs: askMs,
+      replication: true as const,
+      ownPasswordOnly: true,
+    };
+    const client = await openClient(conninfo, options);
+    client.end().catch(() => undefined);
+    return null;
+  } catch (error) {
+    // The server's own text may be in any language.
+    const text =
+      sqlStateOf(error) === '28P01' ? 'password authentication failed' : failureText(classifyFailure(error));
+    return error instanceof ConninfoError || saysNothing.test(text) ? null : text;
+  }
+}
+
+/** One finding for each server that refuses, and each reason. */
+export function judgeFollowing({ refusals, untold }: Following): readonly Finding[] {
+  if (refusals.length === 0)
+    return [
+      about(
+        'ok',
+        null,
+        'following',
+        untold.length === 0
+          ? 'every node could follow every other'
+          : `every node could follow every other, as far as this host can tell; run pgkeeper check on the host of ${untold.join(' and ')} too, whose password file counts there`,
+      ),
+    ];
+  const groups = new Map<string, Refusal[]>();
+  for (const one of refusals) {
+    const key = JSON.stringify([one.to, one.user, one.reason, one.isCertain]);
+    groups.set(key, [...(groups.get(key) ?? []), one]);
+  }
+  return [...groups.values()].flatMap((group) => {
+    const [first] = group;
+    return first === undefined ? [] : [judgeGroup(first, group)];
+  });
+}
+
+function judgeGroup({ to, user, reason, isCertain }: Refusal, group: readonly Refusal[]): Finding {
+  const names = group.map(({ from }) => from).join(', ');
+  if (!isCertain)
+    return about(
+      'warning',
+      to,
+      'following',
+      `refuses this host with what ${names} would stream with (user ${user}): ${reason}`,
+      `run pgkeeper check on the host of ${names} too, as the user who runs PostgreSQL`,
+    );
+  const text = `refuses ${names}, which would have to stream from it as ${user} if the master failed (${reason}); with synchronous replication it would not be promoted then`;
+  return about('problem', to, 'following', text, mendOf(to, user, reason, group));
+}
+
+function mendOf(to: string, user: string, reason: string, group: readonly Refusal[]): string {
+  const names = group.map(({ from }) => from).join(', ');
+  if (/pg_hba/.test(reason)) {
+    const lines = group.map(({ fromHost }) => hbaLine(user, fromHost));
+    return [`at the top of pg_hba.conf of ${to}, then SELECT pg_reload_conf();`, ...new Set(lines)].join(
+      '\n',
+    );
+  }
+  if (/password/i.test(reason))
+    return `on ${names}: write the password into primary_conninfo, or for every node into ~/.pgpass of the user who runs PostgreSQL:\n*:*:*:${user}:PASSWORD`;
+  return `on ${names}: the user, password and TLS options of primary_conninfo must fit ${to} too`;
+}
+
+/** md5 takes passwords kept as SCRAM, too. */
+function hbaLine(user: string, host: string): string {
+  const quoted = /^[a-z_][a-z0-9_]*$/.test(user) ? user : `"${user}"`;
+  if (host === '' || host.startsWith('/')) return `local replication ${quoted} md5`;
+  const mask = host.includes(':') ? '/128' : /^[\d.]+$/.test(host) ? '/32' : '';
+  return `host replication ${quoted} ${host}${mask} md5`;
+}

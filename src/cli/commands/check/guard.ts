@@ -1,0 +1,62 @@
+/** Is there a guard beside this master? Seen on its own host only, by a user who may read its data directory. */
+import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import type { Registry } from '../../../core/model/types.js';
+import { guardMeeting } from '../../../process/guard/guard-protocol.js';
+import { serverProcesses } from '../../../process/processes.js';
+import { howToSee, whyUnseen } from '../../connection/unseen-server.js';
+import { about, type Finding } from './finding.js';
+
+const answerBoundMs = 1000;
+
+export interface GuardedServer {
+  readonly name: string;
+  readonly inRecovery: boolean;
+}
+
+/** `postmaster`: of the server asked, where that is on this host. */
+export async function guardFindings(
+  postmaster: number | null,
+  own: GuardedServer,
+  dataDirectory: string | null,
+  registry: Registry,
+): Promise<readonly Finding[]> {
+  // A lone voter has none: nobody else can be master.
+  const isGuarded = !own.inRecovery && registry.master === own.name && registry.voters.length > 1;
+  if (process.platform !== 'linux' || !isGuarded || dataDirectory === null || postmaster === null) return [];
+  if (!serverProcesses(dataDirectory).some(({ pid }) => pid === postmaster))
+    return [about('problem', own.name, 'guard', whyUnseen, howToSee)];
+  const found = await answers(dataDirectory);
+  if (found === null) return [];
+  return [
+    found
+      ? about('ok', own.name, 'guard', 'a guard runs beside this master')
+      : about(
+          'warning',
+          own.name,
+          'guard',
+          'no guard runs beside this master: if its worker is killed or hangs, nobody ends it',
+          'the log of the worker says why it does not start',
+        ),
+  ];
+}
+
+/** Null when this user may not know. Asks for nothing but the connection. */
+function answers(dataDirectory: string): Promise<boolean | null> {
+  if (!existsSync(join(dataDirectory, 'pgkeeper.guard'))) return Promise.resolve(false);
+  return new Promise((resolve) => {
+    try {
+      const socket = connect({ path: guardMeeting(dataDirectory).socket, timeout: answerBoundMs });
+      const end = (found: boolean) => {
+        socket.destroy();
+        resolve(found);
+      };
+      socket.once('connect', () => end(true));
+      socket.once('error', () => end(false));
+      socket.once('timeout', () => end(false));
+    } catch {
+      resolve(null);
+    }
+  });
+}

@@ -1,0 +1,58 @@
+/** The limits in which a standby must match its master, now and after pending restarts. Pure. */
+
+import { standbyLimits } from '../../../process/standby-limits.js';
+import { parseInteger } from '../../../text/setting-values.js';
+import type { ServerFacts } from './facts.js';
+import { about, type Finding } from './finding.js';
+
+export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[] {
+  const master = facts.find((one) => !one.inRecovery);
+  if (master === undefined) return [];
+  const found = facts
+    .filter((one) => one.inRecovery)
+    .flatMap((standby) => standbyLimits.flatMap((name) => limitFinding(name, master, standby) ?? []));
+  return found.length > 0 || facts.length < 2
+    ? found
+    : [about('ok', null, 'limits', 'every standby has the limits of the master')];
+}
+
+function valuesOf({ settings }: ServerFacts, name: string): { readonly now: number; readonly next: number } {
+  const now = Number(settings[name]?.value);
+  return { now, next: parseInteger(settings[name]?.afterRestart ?? '') ?? now };
+}
+
+function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): Finding | null {
+  const [ours, theirs] = [valuesOf(master, name), valuesOf(standby, name)];
+  const wanted = Math.max(ours.now, ours.next);
+  const raise =
+    theirs.next >= wanted
+      ? `restart ${standby.name}, whose files have ${name} = ${theirs.next} already`
+      : `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted}; then restart it`;
+  const values = `${name} is ${theirs.now} here and ${ours.now} on ${master.name}`;
+  const rule = 'a standby must have at least as much as its master';
+  if (theirs.now < ours.now) return about('problem', standby.name, name, `${values}: ${rule}`, raise);
+  if (theirs.now < ours.next) {
+    const text = `${name} is ${theirs.now} here and becomes ${ours.next} on ${master.name} at its next restart: ${rule}`;
+    return about('warning', standby.name, name, text, `before ${master.name} is restarted, ${raise}`);
+  }
+  if (theirs.next < wanted) {
+    const text = `${name} becomes ${theirs.next} here at the next restart, and ${master.name} needs ${wanted}: ${rule}`;
+    return about(
+      'warning',
+      standby.name,
+      name,
+      text,
+      `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted};`,
+    );
+  }
+  if (!(theirs.now > ours.now)) return null;
+  return about(
+    'warning',
+    standby.name,
+    name,
+    `${values}: after a failover to ${standby.name}, ${master.name} could not come back as its standby`,
+    ours.next >= theirs.now
+      ? `restart ${master.name}, whose files have ${name} = ${ours.next} already`
+      : `on ${master.name}: ALTER SYSTEM SET ${name} = ${theirs.now}; then restart it, the standbys first`,
+  );
+}

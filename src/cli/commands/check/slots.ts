@@ -1,0 +1,103 @@
+/** The keeper's replication slots: what they may cost each server, whether there is room for them, and which are lost. Pure: looks and facts in, findings out. */
+import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
+import { answered, type ClusterLook, settingsOfNode } from '../../cluster/cluster-poll.js';
+import { counted } from '../../terminal/output.js';
+import { type ServerFacts, settingOf } from './facts.js';
+import { about, type Finding } from './finding.js';
+
+export function slotFindings(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+  const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
+  return nodes.flatMap((node) => {
+    const look = answered(node);
+    const server = facts.find((one) => one.name === node.voter.name);
+    if (look === null || server === undefined || nodes.length < 2) return [];
+    const stranded = strandedFindings(server);
+    // Settings that cannot be read have a finding of their own.
+    if (settingsOfNode(look, server.name).settings?.manageSlots === false)
+      return [...stranded, ...slotlessFindings(cluster, server)];
+    const others = nodes.map(({ voter }) => voter.name).filter((name) => name !== server.name);
+    const found = [
+      ...stranded,
+      ...boundFindings(server),
+      ...roomFindings(server, others),
+      ...lostFindings(server, others),
+    ];
+    return found.length > 0 ? found : [about('ok', server.name, 'slots', 'replication slots are bounded')];
+  });
+}
+
+/** Of a former master: nobody moves it any more, and it keeps WAL, and by hot_standby_feedback dead rows of the catalogs on the master. */
+function strandedFindings(server: ServerFacts): readonly Finding[] {
+  return server.slots
+    .filter(({ stranded }) => stranded === true)
+    .map(({ name }) =>
+      about(
+        'warning',
+        server.name,
+        'slots',
+        `the logical slot "${name}" of this standby is in use by nobody, and keeps all WAL since it was last used`,
+        `if it is left over from when this node was master: SELECT pg_drop_replication_slot('${name.replaceAll("'", "''")}');`,
+      ),
+    );
+}
+
+/** A slot takes one connection at a time; without one, two of the same standby count as two standbys (P42). */
+function slotlessFindings({ registry }: ClusterLook, server: ServerFacts): readonly Finding[] {
+  if (registry.syncWished < 2) return [];
+  return [
+    about(
+      'warning',
+      server.name,
+      'slots',
+      `manage_slots is off, and commits wait for ${registry.syncWished} standbys: one that streams without a slot counts twice while its master has not noticed the end of its last connection`,
+      'pg_keeper.manage_slots = on; or give every standby a primary_slot_name, and every node that slot',
+    ),
+  ];
+}
+
+function boundFindings(server: ServerFacts): readonly Finding[] {
+  if (settingOf(server, 'max_slot_wal_keep_size') !== '-1') return [];
+  return [
+    about(
+      'warning',
+      server.name,
+      'max_slot_wal_keep_size',
+      'max_slot_wal_keep_size is -1: while a node is away this server keeps all WAL for it, until the disk is full',
+      "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf(); with as much as its disk can spare; or pg_keeper.manage_slots = off",
+    ),
+  ];
+}
+
+/** A fresh copy of a node takes one for its time, and `clone --register` another one. */
+const spareSlots = 2;
+
+function roomFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {
+  const most = Number(settingOf(server, 'max_replication_slots'));
+  const foreign = server.slots.filter(({ name }) => !isManagedSlot(name)).length;
+  const wanted = others.length + foreign + spareSlots;
+  if (most >= wanted) return [];
+  const besides = foreign === 0 ? '' : ` besides the ${counted(foreign, 'slot')} of others there`;
+  return [
+    about(
+      'warning',
+      server.name,
+      'max_replication_slots',
+      `max_replication_slots is ${most}: too few for ${counted(others.length, 'other node')} and a fresh copy${besides}`,
+      `ALTER SYSTEM SET max_replication_slots = ${Math.max(10, wanted)}; then restart the server`,
+    ),
+  ];
+}
+
+function lostFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {
+  return others
+    .filter((node) => server.slots.some(({ name, lost }) => lost && name === slotNameOf(node)))
+    .map((node) =>
+      about(
+        'warning',
+        server.name,
+        'slots',
+        `the slot of ${node} is lost here: ${node} was away for more WAL than max_slot_wal_keep_size (${settingOf(server, 'max_slot_wal_keep_size')})`,
+        `the worker makes it anew; ${node} may need a fresh copy, which its worker makes. To bear longer absences raise max_slot_wal_keep_size`,
+      ),
+    );
+}

@@ -1,0 +1,79 @@
+/** Prerequisites of a server as a standby, and of the connections that workers keep to it. Pure: facts in, findings out. */
+
+import { endApplyDelay } from '../../cluster/obstacles.js';
+import type { ServerContext } from './facts.js';
+import { type ServerFacts, settingOf } from './facts.js';
+import { type Finding, finding } from './finding.js';
+
+export function standbyFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  const found: Finding[] = [];
+  const set = `ALTER SYSTEM SET primary_conninfo = 'host=MASTER ... application_name=${facts.name}'; SELECT pg_reload_conf();`;
+  const { receiver } = facts;
+  if (receiver === null) {
+    const mend = context.registered
+      ? 'its worker points it at the master as soon as there is one; if there is one, its log says why it does not stream'
+      : `see its log; ${set}`;
+    found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
+  } else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'application_name',
+        `the standby streams as "${receiver.name}", not as "${facts.name}"`,
+        set,
+      ),
+    );
+  else found.push(finding('ok', facts, 'streaming', `streams as ${receiver.name ?? facts.name}`));
+  if (facts.replayPaused)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'replay',
+        'replay is paused: an election has to resume it, and to wait until all WAL is replayed',
+        'SELECT pg_wal_replay_resume(); but where a limit such as max_connections is lower here than on the master raise that and restart: PostgreSQL would shut down',
+      ),
+    );
+  const delay = settingOf(facts, 'recovery_min_apply_delay');
+  // For a registered node, forecast.ts judges whether an election needs it.
+  if (delay !== '0' && delay !== '' && !context.registered)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'recovery_min_apply_delay',
+        `recovery_min_apply_delay is ${delay}: when the master fails, this node follows the next one only after that time, and commits may wait for it so long`,
+        `${endApplyDelay} or do not register this standby as a node`,
+      ),
+    );
+  const timeline = settingOf(facts, 'recovery_target_timeline');
+  if (timeline !== 'latest' && timeline !== '')
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'recovery_target_timeline',
+        `recovery_target_timeline is ${timeline}, left behind by a restore: this node would not follow the next master`,
+        "ALTER SYSTEM SET recovery_target_timeline = 'latest'; then restart this standby",
+      ),
+    );
+  return found;
+}
+
+/** Sessions of each worker on a master: the kept one, LISTEN, upkeep, and short ones for probes. */
+const sessionsPerWorker = 4;
+
+export function connectionFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  const wanted = sessionsPerWorker * (context.others.length + 1);
+  if (facts.freeConnections >= wanted) return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      'max_connections',
+      `only ${Math.max(0, facts.freeConnections)} ordinary connections are free; the workers use up to ${wanted}`,
+      `ALTER SYSTEM SET max_connections = ${Number(settingOf(facts, 'max_connections')) + wanted}; then restart, standbys first`,
+    ),
+  ];
+}

@@ -1,0 +1,93 @@
+/** Does a commit wait for as many standbys as it should? Pure: a look at the cluster in, findings out. */
+
+import { formatStandbyNames } from '../../../core/formats/standby-names.js';
+import type { Registry } from '../../../core/model/types.js';
+import { answered, type ClusterLook, syncOf } from '../../cluster/cluster-poll.js';
+import { heldCommitsOf } from '../../cluster/held-commits.js';
+import { tooFewSync } from '../../cluster/sync-set.js';
+import { counted } from '../../terminal/output.js';
+import { about, type Finding } from './finding.js';
+
+export function syncFindings(cluster: ClusterLook): readonly Finding[] {
+  const { registry } = cluster;
+  const held = heldCommitsOf(cluster);
+  if (held.length > 0) return held.map(({ text, mend }) => about('problem', null, 'sync', text, mend));
+  if (syncOf(registry) === 'degraded')
+    return [
+      about(
+        'problem',
+        null,
+        'sync',
+        'synchronous replication is wished but degraded: a master lost now cannot be replaced without losing commits',
+        'bring a standby that synchronous_standby_names names back',
+      ),
+    ];
+  const tooFew = tooFewSync(registry);
+  if (tooFew !== null) return [about('warning', null, 'sync', tooFew.text, tooFew.mend)];
+  if (!isLeftOff(cluster)) return minorityFindings(registry);
+  return [
+    about(
+      'warning',
+      null,
+      'sync',
+      'synchronous replication is off: whatever a dead master had not yet sent is lost',
+      `unless you want it so, ${setNames(anyOfAll(registry))}`,
+    ),
+  ];
+}
+
+/** How many voters, the master among them, can be lost while a majority is left. */
+function minorityOf({ voters }: Registry): number {
+  return Math.floor((voters.length - 1) / 2);
+}
+
+/**
+ * An election needs one of the k standbys that acknowledged the last commit. It therefore survives the loss
+ * of the master and k - 1 standbys, and k has to be the size of the largest minority.
+ */
+function neededForMinority(registry: Registry): number {
+  const standbys = registry.voters.filter(({ kind }) => kind === 'node').length - 1;
+  return Math.max(1, Math.min(minorityOf(registry), standbys));
+}
+
+function minorityFindings(registry: Registry): readonly Finding[] {
+  const { syncWished: wished, syncWish, voters } = registry;
+  const needed = neededForMinority(registry);
+  if (wished === 0 || wished >= needed) return [];
+  const text = `commits wait for ${counted(wished, 'standby', 'standbys')} (${syncWish}): if the master and ${counted(wished, 'synchronous standby', 'synchronous standbys')} are lost together, nobody is promoted, although ${voters.length - wished - 1} of ${voters.length} voters are a majority`;
+  return [
+    about(
+      'warning',
+      null,
+      'sync',
+      text,
+      `to survive the loss of any ${needed} nodes, ${setNames(anyOfAll(registry))}`,
+    ),
+  ];
+}
+
+function anyOfAll(registry: Registry): string {
+  return formatStandbyNames({
+    method: 'quorum',
+    needed: neededForMinority(registry),
+    names: nodeNames(registry),
+  });
+}
+
+/** ALTER SYSTEM would not last: the workers keep their own value in postgresql.auto.conf. */
+function setNames(names: string): string {
+  const literal = names.replaceAll('\\', '\\\\').replaceAll("'", "''");
+  return `in postgresql.conf on every server: synchronous_standby_names = '${literal}'; then SELECT pg_reload_conf();`;
+}
+
+/** Names that the server goes by, and the registry does not yet, are a wish all the same. */
+function isLeftOff(cluster: ClusterLook): boolean {
+  const { registry, nodes } = cluster;
+  const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
+  const isSet = master === undefined || master.inRecovery || master.names !== '';
+  return syncOf(registry) === 'off' && !isSet && nodeNames(registry).length > 1;
+}
+
+function nodeNames(registry: Registry): readonly string[] {
+  return registry.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
+}

@@ -1,0 +1,68 @@
+/**
+ * Can the workers tell the nodes apart by what a server shows: whom a standby streams from (I12) and, without synchronous replication, when
+ * the master's worker last spoke there (I21)?
+ * Pure: a look and facts in, findings out.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { addressOf } from '../../../core/detection/suspicion.js';
+import { shownNameLength } from '../../../core/formats/worker-names.js';
+import type { Voter } from '../../../core/model/types.js';
+import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import { type ServerFacts, settingOf } from './facts.js';
+import { about, type Finding, finding } from './finding.js';
+
+export function traceFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+  const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
+  const found = nodes.flatMap((node) => likeAddressFindings(node, nodes));
+  if (registry.syncWished > 0) return found;
+  const names = nodes.map(({ name }) => name);
+  return [
+    ...found,
+    ...names.flatMap((name) => likeNameFindings(name, names)),
+    ...facts.flatMap(trackingFindings),
+  ];
+}
+
+function likeAddressFindings(node: Voter, nodes: readonly Voter[]): readonly Finding[] {
+  const first = nodes.find(({ conninfo }) =>
+    isDeepStrictEqual(addressOf(conninfo), addressOf(node.conninfo)),
+  );
+  if (first === undefined || first === node) return [];
+  return [
+    about(
+      'problem',
+      node.name,
+      'conninfo',
+      `it has the host and port of ${first.name}: a standby that streams from the one passes for one of the other`,
+      'give it a host of its own in pgkeeper.node_info; hostaddr alone does not show on a standby',
+    ),
+  ];
+}
+
+function likeNameFindings(name: string, names: readonly string[]): readonly Finding[] {
+  const first = names.find((other) => other.slice(0, shownNameLength) === name.slice(0, shownNameLength));
+  if (first === name) return [];
+  return [
+    about(
+      'problem',
+      name,
+      'node_name',
+      `its first ${shownNameLength} characters are those of ${first}: their workers pass for each other, and without synchronous replication neither may replace the other`,
+      'remove this node and add it under a name that begins differently, or switch synchronous replication on',
+    ),
+  ];
+}
+
+function trackingFindings(facts: ServerFacts): readonly Finding[] {
+  const topic = 'track_activities';
+  if (settingOf(facts, topic) !== 'off') return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      topic,
+      `${topic} is off: nobody sees when the master's worker last spoke here, so without synchronous replication a failover may take T + lease_ttl, also after a crash`,
+      `ALTER SYSTEM SET ${topic} = on; SELECT pg_reload_conf();`,
+    ),
+  ];
+}

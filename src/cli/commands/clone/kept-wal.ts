@@ -1,0 +1,117 @@
+/**
+ * `pgkeeper clone --register`: the WAL that the new standby will ask for. It first replays all that was written during the copy, maybe
+ * for hours, and streams only then; pg_basebackup has let go of that WAL by then. So a session on the server that it will stream from
+ * holds a temporary slot meanwhile: it goes with the session, whatever becomes of this command.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type pg from 'pg';
+import { formatLsn, type Lsn } from '../../../core/formats/lsn.js';
+import { queryWithDeadline, targetOf } from '../../../postgres/connect.js';
+import { classifyFailure } from '../../../postgres/failure.js';
+import { KeptSession } from '../../../postgres/kept-session.js';
+import { insideCopy } from '../../../process/copy/base-copy.js';
+import { copyFolderOf } from '../../../process/copy/unfinished-data.js';
+import { writtenSegments } from '../../../process/copy/wal-files.js';
+import { failureText } from '../../connection/failure-text.js';
+import { say } from '../../terminal/output.js';
+import { refused } from './target.js';
+
+const boundMs = 10_000;
+/** The slot follows the copy, so that the disk there holds no more than it must. */
+const tendEveryMs = 5000;
+
+const makeSql = `select pg_create_physical_replication_slot('pgkeeper_clone_' || pg_backend_pid(), true, true)`;
+/** An error would end the slot: nothing is moved back. */
+const moveSql = `select pg_replication_slot_advance(slot_name, $1::pg_lsn) from pg_replication_slots
+  where slot_name = 'pgkeeper_clone_' || pg_backend_pid() and restart_lsn < $1::pg_lsn`;
+
+export class KeptWal {
+  readonly #upstream: string;
+  readonly #dataDirectory: string;
+  readonly #session = new KeptSession('pgkeeper clone');
+  /** Whose session has the slot. */
+  #holder: pg.Client | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  #ended = false;
+  #isTold = false;
+
+  private constructor(upstream: string, dataDirectory: string) {
+    this.#upstream = upstream;
+    this.#dataDirectory = dataDirectory;
+  }
+
+  /** From now on until `end`. */
+  static async on(upstream: string, dataDirectory: string): Promise<KeptWal> {
+    const kept = new KeptWal(upstream, dataDirectory);
+    try {
+      await kept.#tend();
+    } catch (error) {
+      kept.end();
+      const { host, port } = targetOf(upstream);
+      throw refused(
+        `${host}:${port} cannot keep the WAL that the new standby will need: ${failureText(classifyFailure(error))}`,
+        [
+          'A slot is taken there for the time of the copy, besides the one of pg_basebackup (max_replication_slots).',
+          'With --no-slot none is; the standby then needs what wal_keep_size or an archive keeps.',
+        ],
+      );
+    }
+    kept.#goOn();
+    return kept;
+  }
+
+  end(): void {
+    this.#ended = true;
+    clearTimeout(this.#timer);
+    this.#session.end();
+  }
+
+  #goOn(): void {
+    this.#timer = setTimeout(async () => {
+      await this.#tend().then(
+        () => {
+          this.#isTold = false;
+        },
+        (error: unknown) => this.#tell(error),
+      );
+      if (!this.#ended) this.#goOn();
+    }, tendEveryMs);
+  }
+
+  #tell(error: unknown): void {
+    if (this.#ended || this.#isTold) return;
+    this.#isTold = true;
+    say(
+      `nobody keeps the WAL for the new standby at the moment: ${failureText(classifyFailure(error))}; trying again`,
+    );
+  }
+
+  #tend(): Promise<void> {
+    const reached = formatLsn(copiedTo(this.#dataDirectory));
+    return this.#session.run(this.#upstream, boundMs, async (client) => {
+      const ask = (sql: string, values: readonly unknown[] = []) =>
+        queryWithDeadline(client, sql, values, boundMs);
+      if (this.#holder !== client) {
+        await ask('set idle_session_timeout = 0');
+        await ask(makeSql);
+        this.#holder = client;
+      }
+      await ask(moveSql, [reached]);
+    });
+  }
+}
+
+const nowhere = 0n as Lsn;
+
+/** Where the last segment begins that a copy under way has; a standby asks for that one again. */
+function copiedTo(dataDirectory: string): Lsn {
+  const folders = [copyFolderOf(dataDirectory), join(dataDirectory, insideCopy)];
+  try {
+    const copy = folders.find((folder) => existsSync(join(folder, 'pg_wal')));
+    return (copy === undefined ? undefined : writtenSegments(copy).at(-1)?.start) ?? nowhere;
+  } catch {
+    // It has just taken its place.
+    return nowhere;
+  }
+}

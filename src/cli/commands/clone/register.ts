@@ -1,0 +1,217 @@
+/** `pgkeeper clone --register`: starts the new standby, waits until it streams, registers it on the master and waits for its vote. */
+import { join } from 'node:path';
+import type pg from 'pg';
+import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
+import { targetOf } from '../../../postgres/connect.js';
+import { KeptSession } from '../../../postgres/kept-session.js';
+import { changeConfiguration } from '../../../process/configuration-change.js';
+import { lastValue } from '../../../process/configuration-file.js';
+import { localConninfo, readDataDirectory } from '../../../process/data-directory.js';
+import { createServerControl } from '../../../process/server-control.js';
+import { conninfoProblem } from '../../connection/connection-options.js';
+import { connect, type Session, withSession } from '../../connection/session.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import type { Refusals } from '../../terminal/refusals.js';
+import { call, timeoutOf, type Waited, waitForVote } from '../nodes.js';
+import type { CloneOptions } from './options.js';
+import { type CloneSource, primaryConninfo, upstreamOf } from './source.js';
+import { replayOf, streamOn, untilStreaming } from './streaming.js';
+import type { CloneTarget } from './target.js';
+
+export interface RegisterRequest {
+  readonly source: CloneSource;
+  readonly target: CloneTarget;
+  readonly name: string;
+  readonly binDirectory: string;
+  readonly options: CloneOptions;
+  readonly slot: string | null;
+}
+
+export interface Registered {
+  readonly registered: boolean;
+  readonly voting: boolean;
+  readonly sentence: string;
+  readonly exitCode: ExitCode;
+}
+
+interface Intent {
+  /** With the source. */
+  readonly session: Session;
+  readonly source: CloneSource;
+  readonly name: string | null;
+  readonly options: CloneOptions;
+}
+
+/** What would fail after the copy, as far as it is known before. */
+export async function findRegistrationTrouble(
+  { session, source, name, options }: Intent,
+  found: Refusals,
+): Promise<void> {
+  const { conninfo } = options;
+  if (conninfo !== undefined) {
+    const parsed = parseConninfo(conninfo);
+    if (parsed.kind === 'problem')
+      found.add(
+        new CommandFailure(exitCodes.usage, `--conninfo: ${conninfoProblem(conninfo, parsed.message)}`),
+      );
+  }
+  const registry = await found.gather(() => registryOf(session.client, name ?? ''));
+  if (registry === null) return;
+  if (conninfo !== undefined && registry.own !== null && conninfo !== registry.own)
+    found.add(otherConninfo(name ?? ''));
+  // Over a socket the source sees no address.
+  const isLocal = targetOf(session.conninfo).host.startsWith('/');
+  if (conninfo === undefined && registry.own === null && isLocal) found.add(unknownAddress());
+  if (source.inRecovery && registry.own === null && typeof options.slot === 'string')
+    found.add(
+      new CommandFailure(
+        exitCodes.refused,
+        `by the slot "${options.slot}" the new node would stream from a standby, and only one that streams from the master is registered`,
+        ['Copy the master, or leave out --slot.'],
+      ),
+    );
+  if (source.inRecovery)
+    await found.gather(async () => {
+      await (await connect(registry.masterConninfo)).client.end();
+    });
+}
+
+function otherConninfo(name: string): CommandFailure {
+  return new CommandFailure(
+    exitCodes.refused,
+    `${name} is registered already with another conninfo, which stays`,
+    ['If it has moved: UPDATE pgkeeper.node_info SET conninfo = ... on the master.'],
+  );
+}
+
+function unknownAddress(): CommandFailure {
+  return new CommandFailure(exitCodes.usage, 'how the other nodes reach this one cannot be told', [
+    'Give it with --conninfo, or register it with pgkeeper add-node on the master.',
+  ]);
+}
+
+/** A standby that is still replaying then goes on. */
+const startBoundMs = 60_000;
+
+/** With sessions of its own: the copy may have taken hours. */
+export async function registerClone(request: RegisterRequest): Promise<Registered> {
+  const { name, source, options, target } = request;
+  const timeoutMs = timeoutOf(options);
+  const upstream = await followPresentMaster(request);
+  await start(request);
+  const address = await addressOf(request, upstream, timeoutMs);
+  say(`${name} streams`);
+  const registry = await withSession(source.conninfo, ({ client }) => registryOf(client, name));
+  const conninfo = options.conninfo ?? registry.own ?? conninfoFrom(registry, address, target);
+  if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
+  return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async ({ client }) => {
+    // Made anew under its old name: it still is a node.
+    if (registry.own === null)
+      await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+    return registeredAs(name, await waitForVote(client, name, true, timeoutMs), options.timeout);
+  });
+}
+
+function registeredAs(name: string, waited: Waited, timeout: string): Registered {
+  if (waited === 'done')
+    return {
+      registered: true,
+      voting: true,
+      sentence: `${name} is registered and has a vote`,
+      exitCode: exitCodes.done,
+    };
+  const isLate = waited === 'timeout';
+  return {
+    registered: true,
+    voting: false,
+    sentence: isLate
+      ? `${name} is registered, but has no vote after ${timeout}; pgkeeper status says more`
+      : `${name} is registered; it has a vote once a worker runs beside the master`,
+    exitCode: isLate ? exitCodes.timeout : exitCodes.done,
+  };
+}
+
+/** Somebody else may have become master while a standby was copied. Returns whom the copy follows. */
+async function followPresentMaster({ source, slot, name, target }: RegisterRequest): Promise<string> {
+  const before = upstreamOf(source, slot);
+  if (!source.inRecovery || slot !== null) return before;
+  const { masterConninfo } = await withSession(source.conninfo, ({ client }) => registryOf(client, name));
+  if (masterConninfo !== before) {
+    changeConfiguration(join(target.dataDirectory, 'postgresql.auto.conf'), {
+      primary_conninfo: primaryConninfo(source.conninfo, masterConninfo, name),
+    });
+    say('the master has changed since the copy began: it follows the new one');
+  }
+  return masterConninfo;
+}
+
+/** From where it streams; null = over a socket. */
+async function addressOf(
+  { name, target }: RegisterRequest,
+  upstream: string,
+  timeoutMs: number,
+): Promise<string | null> {
+  const session = new KeptSession('pgkeeper');
+  try {
+    const { address } = await untilStreaming({
+      name,
+      look: () => streamOn(session, upstream, name),
+      progress: () => replayOf(target.dataDirectory),
+      timeoutMs,
+    });
+    return address;
+  } finally {
+    session.end();
+  }
+}
+
+function start({ target, binDirectory }: RegisterRequest): Promise<void> {
+  const command = (name: string) => lastValue(target.entries, `pg_keeper.${name}`) ?? '';
+  const control = createServerControl({
+    dataDirectory: () => target.dataDirectory,
+    binDirectory: () => binDirectory,
+    startCommand: () => command('start_command'),
+    stopCommand: () => command('stop_command'),
+  });
+  return control.start(startBoundMs);
+}
+
+interface RegistryLook {
+  readonly masterConninfo: string;
+  /** Of the new standby, where its name is registered already. */
+  readonly own: string | null;
+}
+
+/** There is no such table or schema, or this role may not read it. */
+const unreadable: ReadonlySet<unknown> = new Set(['42P01', '3F000', '42501']);
+
+async function registryOf(client: pg.Client, name: string): Promise<RegistryLook> {
+  const { rows } = await client
+    .query<{ name: string; conninfo: string; is_master: boolean }>(
+      'select name, conninfo, is_master from pgkeeper.node_info',
+    )
+    .catch((error: unknown) => {
+      if (unreadable.has((error as { readonly code?: unknown }).code)) return { rows: [] };
+      throw sqlFailure(error);
+    });
+  const row = rows.find(({ is_master }) => is_master);
+  if (row === undefined)
+    throw new CommandFailure(
+      exitCodes.refused,
+      'the source has no registry with a master in it that this role may read',
+      [
+        'pgkeeper migrate and pgkeeper add-node on the master come first. Without --register it is copied all the same.',
+      ],
+    );
+  return { masterConninfo: row.conninfo, own: rows.find((one) => one.name === name)?.conninfo ?? null };
+}
+
+/** As the master is reached, with this node's address in its place. */
+function conninfoFrom({ masterConninfo }: RegistryLook, address: string | null, target: CloneTarget): string {
+  const directory = readDataDirectory(target.dataDirectory);
+  const port = keywordOf(typeof directory === 'string' ? '' : localConninfo(directory), 'port');
+  if (address === null || port === undefined) throw unknownAddress();
+  return withKeywords(masterConninfo, { host: address, hostaddr: null, port });
+}

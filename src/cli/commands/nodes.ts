@@ -1,0 +1,213 @@
+/**
+ * `pgkeeper add-node`, `del-node`, `add-witness`, `del-witness`: the registry's functions, then the wait until the master's
+ * worker has taken the change in: from that moment the node or witness votes, or no longer does.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
+import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
+import { queryWithDeadline } from '../../postgres/connect.js';
+import { classifyFailure } from '../../postgres/failure.js';
+import { nodeNameProblem } from '../../settings/check.js';
+import { parseDuration } from '../../text/duration.js';
+import { lookAtCluster } from '../cluster/cluster-poll.js';
+import { onMaster } from '../cluster/on-master.js';
+import { twoNodesText } from '../cluster/quorum.js';
+import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import { answerBoundMs, type Session } from '../connection/session.js';
+import { sqlFailure } from '../connection/sql-failure.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { printJson, say } from '../terminal/output.js';
+
+export interface NodeOptions extends ConnectionOptions {
+  readonly json?: boolean;
+  /** false with --no-wait. */
+  readonly wait: boolean;
+  readonly timeout: string;
+}
+
+interface Outcome {
+  readonly node: string;
+  readonly registered: boolean;
+  readonly voting: boolean;
+}
+
+export type VoterKind = 'node' | 'witness';
+
+export async function runAdd(
+  kind: VoterKind,
+  name: string,
+  conninfo: string,
+  options: NodeOptions,
+): Promise<ExitCode> {
+  const problem = nodeNameProblem(name);
+  if (problem !== null) throw new CommandFailure(exitCodes.usage, `${kind} name "${name}" ${problem}`);
+  if (conninfo.trim() === '') throw new CommandFailure(exitCodes.usage, 'the conninfo must not be empty');
+  const unusable = registeredConninfoProblem(conninfo);
+  if (unusable !== null)
+    throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async ({ client }) => {
+    // It says so when it has to wait.
+    client.on('notice', ({ message }) => say(message ?? ''));
+    await call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, conninfo]);
+    const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
+    return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
+  });
+}
+
+export interface DelNodeOptions extends NodeOptions {
+  readonly seqno?: string;
+}
+
+export async function runDelNode(name: string | undefined, options: DelNodeOptions): Promise<ExitCode> {
+  if ((name === undefined) === (options.seqno === undefined))
+    throw new CommandFailure(exitCodes.usage, 'give the name of the node, or its number with --seqno');
+  if (options.seqno !== undefined && !/^\d{1,9}$/.test(options.seqno))
+    throw new CommandFailure(exitCodes.usage, `--seqno ${options.seqno}: not a number`);
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async (session) => {
+    const { client } = session;
+    const node = name ?? (await nameOf(client, Number(options.seqno)));
+    const removed =
+      node !== undefined && (await call(client, 'select pgkeeper.del_node($1::text) as done', [node]));
+    if (!removed || node === undefined) {
+      const wanted = name ?? `seqno ${options.seqno}`;
+      throw new CommandFailure(exitCodes.usage, `no node is registered as ${wanted}`, [
+        await otherKindHint(client, 'witness', node),
+      ]);
+    }
+    const waited = options.wait ? await waitForVote(client, node, false, timeoutMs) : 'not-waited';
+    const code = finish({ node, registered: false, voting: waited !== 'done' }, waited, options);
+    await warnOfTwoNodes(session);
+    return code;
+  });
+}
+
+export async function runDelWitness(name: string, options: NodeOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async (session) => {
+    const { client } = session;
+    if (!(await call(client, 'select pgkeeper.del_witness($1) as done', [name])))
+      throw new CommandFailure(exitCodes.usage, `no witness is registered as ${name}`, [
+        await otherKindHint(client, 'node', name),
+      ]);
+    const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
+    const code = finish({ node: name, registered: false, voting: waited !== 'done' }, waited, options);
+    await warnOfTwoNodes(session);
+    const { rows } = await client.query<{ id: string }>(
+      'select system_identifier::text as id from pg_control_system()',
+    );
+    say(
+      `its server keeps a copy of the conninfos; on it: DELETE FROM pgkeeper_witness.kept WHERE system_identifier = '${rows[0]?.id}'`,
+    );
+    return code;
+  });
+}
+
+/** The voter is removed by then: a look that fails is no failure of the command. */
+async function warnOfTwoNodes(session: Session): Promise<void> {
+  const cluster = await lookAtCluster(session).catch(() => null);
+  const text = cluster === null ? null : twoNodesText(cluster);
+  if (text !== null) say(`warning: ${text} (pgkeeper add-witness NAME CONNINFO)`);
+}
+
+/** Nodes and witnesses share their names, and each kind has a command of its own. */
+async function otherKindHint(client: pg.Client, other: VoterKind, name: string | undefined): Promise<string> {
+  const { rows } = await client.query(`select from pgkeeper.${other}_info where name = $1`, [name]);
+  if (rows.length > 0) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
+  return 'pgkeeper status shows the nodes and witnesses there are.';
+}
+
+export function timeoutOf(options: Pick<NodeOptions, 'timeout'>): number {
+  const parsed = parseDuration(options.timeout);
+  if (parsed.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${parsed.message}`);
+  return parsed.ms;
+}
+
+export async function call(client: pg.Client, sql: string, values: readonly unknown[]): Promise<boolean> {
+  try {
+    const { rows } = await client.query<{ done: boolean }>(sql, [...values]);
+    return rows[0]?.done === true;
+  } catch (error) {
+    throw sqlFailure(error);
+  }
+}
+
+async function nameOf(client: pg.Client, seqno: number): Promise<string | undefined> {
+  try {
+    const { rows } = await client.query<{ name: string }>(
+      'select name from pgkeeper.node_info where seqno = $1',
+      [seqno],
+    );
+    return rows[0]?.name;
+  } catch (error) {
+    throw sqlFailure(error);
+  }
+}
+
+export type Waited = 'done' | 'no-worker' | 'timeout' | 'not-waited';
+
+const pollMs = 50;
+/** A worker that runs shows itself within this time; else nobody will take the change in. */
+const workerBoundMs = 2000;
+
+/** The master's worker changes the voters one at a time; it shows by its session on its own server, in a name cut at 63 bytes. */
+export async function waitForVote(
+  client: pg.Client,
+  node: string,
+  wanted: boolean,
+  timeoutMs: number,
+): Promise<Waited> {
+  const started = performance.now();
+  for (;;) {
+    const row = await lookAtVote(client, node, answerBoundMs(started + timeoutMs));
+    if (row === 'silent') return 'timeout';
+    const waitedMs = performance.now() - started;
+    if ((row?.votes === true) === wanted) return 'done';
+    if (row?.worker !== true && waitedMs > Math.min(workerBoundMs, timeoutMs)) return 'no-worker';
+    if (waitedMs > timeoutMs) return 'timeout';
+    await delay(pollMs);
+  }
+}
+
+interface VoteRow {
+  readonly votes: boolean;
+  readonly worker: boolean;
+}
+
+async function lookAtVote(
+  client: pg.Client,
+  node: string,
+  deadlineMs: number,
+): Promise<VoteRow | undefined | 'silent'> {
+  const sql = `select exists (select from jsonb_array_elements(c.voters) v where v ->> 'name' = $1) as votes,
+       exists (select from pg_stat_activity a where a.application_name like 'pgk master:%'
+         and a.application_name = left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || c.master, 63)) as worker
+     from pgkeeper.cluster_state c`;
+  try {
+    return (await queryWithDeadline(client, sql, [node], deadlineMs)).rows[0] as VoteRow | undefined;
+  } catch (error) {
+    if (classifyFailure(error).kind === 'timeout') return 'silent';
+    throw error;
+  }
+}
+
+function finish(outcome: Outcome, waited: Waited, options: NodeOptions): ExitCode {
+  if (options.json === true) printJson(outcome);
+  const what = outcome.registered ? 'registered' : 'removed';
+  const effect = outcome.registered ? 'has a vote' : 'has no vote any more';
+  if (waited === 'done') say(`${outcome.node} is ${what} and ${effect}`);
+  else if (waited === 'not-waited') say(`${outcome.node} is ${what}`);
+  else if (waited === 'no-worker')
+    say(
+      `${outcome.node} is ${what}; this takes effect once a worker runs beside the master (pgkeeper worker)`,
+    );
+  else {
+    throw new CommandFailure(
+      exitCodes.timeout,
+      `${outcome.node} is ${what}, but the master's worker has not taken that in within ${options.timeout}`,
+      ['pgkeeper status and the log of that worker say more; there is no need to repeat this command.'],
+    );
+  }
+  return exitCodes.done;
+}

@@ -1,0 +1,138 @@
+/** `pgkeeper rejoin`: what the two servers show of their past, and when the one streams from the other. */
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
+import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
+import type { Observation, Registry } from '../../../core/model/types.js';
+import { openClient, queryWithDeadline } from '../../../postgres/connect.js';
+import { classifyFailure } from '../../../postgres/failure.js';
+import { observeBy } from '../../../postgres/look.js';
+import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
+import { formatDuration } from '../../../text/duration.js';
+import { failureText } from '../../connection/failure-text.js';
+import { connect, describeTarget } from '../../connection/session.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { type Patience, whileItGetsOn } from '../../terminal/patience.js';
+
+export interface Past {
+  readonly observation: Observation;
+  readonly major: number;
+}
+
+const askBoundMs = 5000;
+const pollMs = 200;
+
+async function look(client: pg.Client): Promise<Past> {
+  const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askBoundMs);
+  const observation = await ask(true).catch((error: unknown) => {
+    // Not installed, or no right to read it.
+    const { code } = error as { readonly code?: string };
+    if (code === '42P01' || code === '3F000' || code === '42501') return ask(false);
+    throw error;
+  });
+  const version = await queryWithDeadline(
+    client,
+    `select current_setting('server_version_num')::int / 10000 as major`,
+    [],
+    askBoundMs,
+  );
+  const { major } = version.rows[0] as { readonly major: number };
+  return { observation, major };
+}
+
+/** A CommandFailure with the exit code for it where that server does not answer. */
+export async function sourceLook(source: string): Promise<Past> {
+  const { client } = await connect(source);
+  try {
+    return await look(client);
+  } finally {
+    client.end().catch(() => undefined);
+  }
+}
+
+/** It lets nobody in yet, and by its files it can only be a standby that follows nobody. */
+export async function comesUpFenced(conninfo: string, dataDirectory: string): Promise<boolean> {
+  const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
+  if (lastValue(entries, 'pg_keeper.fenced') !== 'on') return false;
+  try {
+    const client = await openClient(conninfo, {
+      applicationName: 'pgkeeper rejoin',
+      connectTimeoutMs: askBoundMs,
+    });
+    client.end().catch(() => undefined);
+    return false;
+  } catch (error) {
+    return classifyFailure(error).kind === 'starting-up';
+  }
+}
+
+export interface OwnServer extends Patience {
+  readonly conninfo: string;
+}
+
+/** The own server, as soon as it has replayed all it has, which may take hours. */
+export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Past> {
+  let last = 'no answer';
+  const past = await whileItGetsOn(patience, pollMs, async () => {
+    try {
+      const client = await openClient(conninfo, {
+        applicationName: 'pgkeeper rejoin',
+        connectTimeoutMs: askBoundMs,
+      });
+      try {
+        const seen = await look(client);
+        if (!seen.observation.inRecovery || isSettled(seen.observation)) return seen;
+        last = 'it has not replayed all of its WAL';
+      } finally {
+        client.end().catch(() => undefined);
+      }
+    } catch (error) {
+      last = failureText(classifyFailure(error));
+    }
+    return null;
+  });
+  if (past !== null) return past;
+  throw new CommandFailure(
+    exitCodes.timeout,
+    `its server was started and is not ready: ${last}. Asked at ${describeTarget(conninfo)}, without any progress for ${formatDuration(patience.timeoutMs)}`,
+  );
+}
+
+/** A standby that receives what this master writes, on its history: nothing about it is to be mended. */
+export function isInPlace(ours: Observation, theirs: Observation): boolean {
+  return (
+    ours.inRecovery &&
+    !ours.fenced &&
+    ours.walReceiver?.status === 'streaming' &&
+    !theirs.inRecovery &&
+    ours.systemIdentifier === theirs.systemIdentifier &&
+    ours.timeline === theirs.timeline &&
+    !isOtherHistory(ours, theirs)
+  );
+}
+
+export async function streamsUnder(source: string, name: string, boundMs: number): Promise<boolean> {
+  const { client } = await connect(source);
+  const until = performance.now() + boundMs;
+  try {
+    for (;;) {
+      const { rows } = await queryWithDeadline(
+        client,
+        `select from pg_stat_replication where application_name = $1 and state = 'streaming'`,
+        [name],
+        askBoundMs,
+      );
+      if (rows.length > 0) return true;
+      if (performance.now() > until) return false;
+      await delay(pollMs);
+    }
+  } finally {
+    client.end().catch(() => undefined);
+  }
+}
+
+/** Of a server that streams again. A registry that cannot be read says nothing against its node. */
+export function nextStep(name: string, registry: Registry | null): string {
+  if (registry === null || registry.nodes.some((node) => node.name === name)) return 'start its worker now';
+  return `${name} is no node of this cluster any more. To add it, on the master: pgkeeper add-node ${name} CONNINFO. Then start its worker`;
+}

@@ -1,0 +1,164 @@
+/**
+ * `pgkeeper switchover`: asks the master's worker to hand over, and waits, across the change of master, for what becomes of it; then
+ * for the former master, so that the next command there finds a server.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
+import { discardClient, openClient, queryWithDeadline } from '../../../postgres/connect.js';
+import { wholeConninfo } from '../../../postgres/node-address.js';
+import { parseDuration } from '../../../text/duration.js';
+import { onMaster } from '../../cluster/on-master.js';
+import { conninfoOf } from '../../connection/connection-options.js';
+import { answerBoundMs } from '../../connection/session.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { backLine, type FormerMaster, untilBack } from './former-master.js';
+import { rehearse, type SwitchoverOptions } from './rehearsal.js';
+
+export interface RequestRow {
+  readonly id: number;
+  readonly target: string | null;
+  readonly state: string;
+  readonly reason: string;
+}
+
+interface NodeRow extends FormerMaster {
+  readonly is_master: boolean;
+}
+
+export async function runSwitchover(
+  target: string | undefined,
+  options: SwitchoverOptions,
+): Promise<ExitCode> {
+  const timeout = parseDuration(options.timeout);
+  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  if (options.dryRun === true) return rehearse(target ?? null, options);
+  const until = performance.now() + timeout.ms;
+  const { id, nodes } = await onMaster(conninfoOf(options), async ({ client }) => {
+    try {
+      const ask = async (text: string, values: readonly unknown[] = []) =>
+        (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
+      const [asked] = await ask('select pgkeeper.switchover($1) as id', [target ?? null]);
+      const nodes: readonly NodeRow[] = await ask(
+        'select name, conninfo, is_master from pgkeeper.node_info order by seqno',
+      );
+      const whole = nodes.map((node) => ({ ...node, conninfo: wholeConninfo(node.conninfo) }));
+      return { id: Number((asked as { id: string }).id), nodes: whole };
+    } catch (error) {
+      throw sqlFailure(error);
+    }
+  });
+  const stopTelling = tellIfInterrupted(id);
+  say(`request ${id}: switchover to ${target ?? 'the best node'}`);
+  const others = nodes.map(({ conninfo }) => conninfo);
+  const request = await untilFinished([conninfoOf(options), ...others], id, timeout.ms);
+  stopTelling();
+  return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until);
+}
+
+/** Ctrl-C ends the wait and not the request; then it does what it does to any program. */
+function tellIfInterrupted(id: number): () => void {
+  const tell = () => {
+    say(`\nrequest ${id} goes on; SELECT * FROM pgkeeper.requests shows what becomes of it`);
+    process.kill(process.pid, 'SIGINT');
+  };
+  process.once('SIGINT', tell);
+  return () => process.off('SIGINT', tell);
+}
+
+const pollMs = 100;
+/** To connect, and for each answer: after it the next server is asked. */
+const silentMs = 2000;
+
+/** Asked of whichever server takes writes; null = not finished in time. */
+export async function untilFinished(
+  conninfos: readonly string[],
+  id: number,
+  timeoutMs: number,
+  tell: (line: string) => void = say,
+): Promise<RequestRow | null> {
+  const until = performance.now() + timeoutMs;
+  let session: pg.Client | null = null;
+  let place = 0;
+  let said = '';
+  try {
+    while (performance.now() < until) {
+      try {
+        session ??= await openClient(conninfos[place] ?? '', {
+          applicationName: 'pgkeeper',
+          connectTimeoutMs: silentMs,
+        });
+        const request = await readRequest(session, id, Math.min(silentMs, answerBoundMs(until)));
+        if (request !== null && request.state !== said) {
+          said = request.state;
+          if (!isFinished(said)) tell(`${said}: ${request.reason || 'the worker has not taken it up yet'}`);
+        }
+        if (request !== null && isFinished(request.state)) return request;
+        if (request !== null) {
+          await delay(pollMs);
+          continue;
+        }
+      } catch {
+        // Stopped, or not started yet: the next one.
+      }
+      if (session !== null) discardClient(session);
+      session = null;
+      place = (place + 1) % conninfos.length;
+      await delay(pollMs / 2);
+    }
+    return null;
+  } finally {
+    if (session !== null) discardClient(session);
+  }
+}
+
+function isFinished(state: string): boolean {
+  return /^(done|failed|refused|timed-out)$/.test(state);
+}
+
+/** Null on a standby: what it shows may be old. */
+async function readRequest(client: pg.Client, id: number, deadlineMs: number): Promise<RequestRow | null> {
+  const sql = `select id::int as id, target, state, reason from pgkeeper.requests where id = $1 and not pg_is_in_recovery()`;
+  const [row] = (await queryWithDeadline(client, sql, [id], deadlineMs)).rows as RequestRow[];
+  return row ?? null;
+}
+
+async function finish(
+  request: RequestRow | null,
+  id: number,
+  options: SwitchoverOptions,
+  former: FormerMaster | null,
+  until: number,
+): Promise<ExitCode> {
+  if (request === null) {
+    throw new CommandFailure(exitCodes.timeout, `request ${id} is not finished after ${options.timeout}`, [
+      'It goes on; pgkeeper status shows it while it is open, pgkeeper events what became of it.',
+    ]);
+  }
+  const { target, state } = request;
+  const reason = saidOnce(request.reason);
+  const done = state === 'done';
+  if (done) say(reason);
+  const former_master = done && former !== null ? await waitFor(former, until) : null;
+  if (options.json === true)
+    printJson({ request: id, target, state, reason, ...(former_master === null ? {} : { former_master }) });
+  if (done) return exitCodes.done;
+  const code =
+    state === 'refused' ? exitCodes.refused : state === 'timed-out' ? exitCodes.timeout : exitCodes.failed;
+  throw new CommandFailure(code, `switchover ${state}: ${reason}`, [
+    'pgkeeper switchover --dry-run shows every check; pgkeeper events tells what happened.',
+  ]);
+}
+
+/** Without a target each standby has its own list of reasons, and what speaks against all of them stands in every one. */
+export function saidOnce(reason: string): string {
+  return [...new Set(reason.split('; '))].join('; ');
+}
+
+/** The switchover is done, whatever becomes of the former master. */
+async function waitFor(former: FormerMaster, until: number): Promise<object> {
+  const found = await untilBack(former, until - performance.now());
+  say(backLine(found));
+  return { name: former.name, back: found.back };
+}

@@ -1,0 +1,71 @@
+/**
+ * psql's connection flags -> conninfo, with psql's rules: -d may be a conninfo or URI, whose keywords count more than the
+ * flags. Nothing is connected here (session.ts), so that asking for help loads no driver.
+ */
+import type { Command } from 'commander';
+import {
+  conninfoProblem,
+  isUri,
+  keywordOf,
+  parseConninfo,
+  withKeywords,
+} from '../../core/formats/conninfo.js';
+import { typedConninfo, withoutService } from '../../postgres/connection-parameters.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+
+export { conninfoProblem };
+
+export interface ConnectionOptions {
+  readonly host?: string;
+  readonly port?: string;
+  readonly username?: string;
+  readonly dbname?: string;
+}
+
+export function addConnectionOptions(command: Command): Command {
+  return command
+    .option('-h, --host <host>', 'server host or socket directory (PGHOST)')
+    .option('-p, --port <port>', 'server port (PGPORT)')
+    .option('-U, --username <user>', 'role to connect as (PGUSER)')
+    .option('-d, --dbname <database>', 'database name, or a conninfo string or URI (PGDATABASE)')
+    .option('-W, --password', 'prompt for the password (PGPASSWORD)')
+    .option('-w, --no-password', 'never prompt for a password; the default')
+    .hook('preAction', async (self) => {
+      if (self.opts()['password'] !== true) return;
+      const { promptForPassword } = await import('../terminal/password-prompt.js');
+      // As a variable it also serves the sessions to the other nodes, and a password in -d still wins.
+      process.env['PGPASSWORD'] = await promptForPassword();
+    });
+}
+
+/** '' = nothing given: libpq's defaults. */
+export function conninfoOf(options: ConnectionOptions): string {
+  return typedConninfo(joined(options));
+}
+
+function joined(options: ConnectionOptions): string {
+  const { host, port, username, dbname } = options;
+  const flags = Object.entries({ host, port, user: username }).filter(([, value]) => value !== undefined);
+  const isString = dbname !== undefined && (isUri(dbname) || dbname.includes('='));
+  if (!isString) {
+    const all = dbname === undefined ? flags : [...flags, ['dbname', dbname] as const];
+    return withKeywords('', Object.fromEntries(all) as Record<string, string>);
+  }
+  const parsed = parseConninfo(dbname);
+  if (parsed.kind === 'problem')
+    throw new CommandFailure(exitCodes.usage, `-d: ${conninfoProblem(dbname, parsed.message)}`);
+  return withKeywords(
+    dbname,
+    Object.fromEntries(flags.filter(([keyword]) => !parsed.keywords.has(keyword))) as Record<string, string>,
+  );
+}
+
+/**
+ * For a server or worker, which sees neither this command's environment nor its service file: with the
+ * keywords of the service, and with PGPASSWORD where there is no other password.
+ */
+export function withOwnPassword(conninfo: string): string {
+  const { PGPASSWORD: password } = process.env;
+  const whole = withoutService(conninfo);
+  return !password || keywordOf(whole, 'password') !== undefined ? whole : withKeywords(whole, { password });
+}

@@ -1,0 +1,28 @@
+/**
+ * A worker ends its server's processes when another node may become master. One that cannot see them would take a server that goes on for dead.
+ */
+import type pg from 'pg';
+import { queryWithDeadline, withClient } from '../../postgres/connect.js';
+import { serverProcesses } from '../../process/processes.js';
+
+const boundMs = 2000;
+
+export const whyUnseen = 'the processes of this server cannot be seen from here';
+export const howToSee =
+  'A worker runs on the host of its server, as the same user, in the same PID and user namespace: no PrivateUsers= in its unit, no container of its own without shared processes.';
+
+/** Is the process that serves this session on this machine's list? */
+export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {
+  const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], boundMs);
+  const { pid } = rows[0] as { readonly pid: number };
+  if (serverProcesses(dataDirectory).some((process) => process.pid === pid)) return true;
+  // Throws if that process is missing only because the server has been stopped meanwhile.
+  await queryWithDeadline(client, 'select', [], boundMs);
+  return false;
+}
+
+/** For a server that was down when its worker started. True as well where nothing can be said. */
+export function seesServer(ownConninfo: string, dataDirectory: string): Promise<boolean> {
+  const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: boundMs };
+  return withClient(ownConninfo, options, (client) => isSeen(client, dataDirectory)).catch(() => true);
+}

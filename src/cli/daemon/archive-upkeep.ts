@@ -1,0 +1,227 @@
+/**
+ * The worker's care for the WAL archive across a change of master.
+ *
+ * - A standby watches how far the master has archived.
+ * - If that standby becomes master and the former master stays away, it reports what the archive may lack.
+ * - A former master archives what it still has pending. It may follow the new master without any rejoin, or
+ *   the archive may have been down during its rejoin.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type pg from 'pg';
+import type { Lsn } from '../../core/formats/lsn.js';
+import type { Note } from '../../core/model/reasons.js';
+import type { Logger } from '../../logging.js';
+import {
+  type LocalArchiver,
+  localArchiver,
+  type MasterPosition,
+  masterPosition,
+  oldestPendingSegment,
+  presenceOf,
+} from '../../postgres/archiver.js';
+import type { KeptSession } from '../../postgres/kept-session.js';
+import { wholeConninfo } from '../../postgres/node-address.js';
+import { postmasterEnvironment } from '../../process/archive/archive-command.js';
+import { archivePending, rangesOf } from '../../process/archive/archive-pending.js';
+import { pendingFiles } from '../../process/archive/pending-wal.js';
+import { hex8, type PastTimeline, parseHistory } from '../../process/copy/timelines.js';
+import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
+import type { Settings } from '../../settings/settings.js';
+import { messageOf } from '../../text/error-text.js';
+
+const deadlineMs = 3000;
+/** A segment that is completed after the last poll cannot be judged, so the master is polled often. */
+const pollMs = 500;
+const commandBoundMs = 300_000;
+const retryMs = { first: 5000, longest: 600_000 };
+/** How long a former master has to come back, in multiples of T. */
+const grace = { times: 4, shortestMs: 10_000, longestMs: 60_000, timesWithWorker: 5 };
+
+export interface ArchiveUpkeepOptions {
+  readonly settings: () => Settings;
+  readonly logger: Logger;
+  readonly note: (note: Note) => void;
+  /** Shared with the upkeep of slots. The caller lets only one of them use it at a time. */
+  readonly sessionOnMaster: KeptSession;
+}
+
+/** What a standby last saw of the master's archiver. */
+export interface ArchiverSample extends MasterPosition {
+  readonly node: string;
+  readonly oldestPending: string | null;
+}
+
+export class ArchiveUpkeep {
+  readonly #options: ArchiveUpkeepOptions;
+  #local: LocalArchiver | null = null;
+  #sample: ArchiverSample | null = null;
+  #pollAt = 0;
+  #interruptions = 0;
+  #promotedAt: number | null = null;
+  /** When to look for pending files. Infinity: there are none. */
+  #archiveAt = 0;
+  #retryMs = retryMs.first;
+  #archiving: AbortController | null = null;
+
+  constructor(options: ArchiveUpkeepOptions) {
+    this.#options = options;
+  }
+
+  /** The node's role is changing, or the worker ends. A rejoin may need the pending files for itself. */
+  interrupt(): void {
+    this.#interruptions += 1;
+    this.#local = null;
+    this.#archiving?.abort();
+    this.#archiveAt = 0;
+    this.#retryMs = retryMs.first;
+  }
+
+  /** Is this node the standby of a master that archives? */
+  isWatching(): boolean {
+    return this.#local?.inRecovery === true && this.#sample?.archives === true;
+  }
+
+  isPollDue(): boolean {
+    return this.isWatching() && performance.now() >= this.#pollAt;
+  }
+
+  /** Is a report about the former master waiting for its time? */
+  isWaiting(): boolean {
+    return this.#promotedAt !== null;
+  }
+
+  /** Part of each upkeep while no election is near. `client`: a session on the local server. */
+  async tend(client: pg.Client): Promise<void> {
+    const interruptions = this.#interruptions;
+    const local = await localArchiver(client, deadlineMs);
+    if (interruptions !== this.#interruptions) return;
+    this.#local = local;
+    if (local.inRecovery) {
+      this.#promotedAt = null;
+      await this.pollMaster();
+    } else await this.#judgeFormerMaster(client, local);
+    const isCurrent = !local.inRecovery || local.timeline === this.#sample?.timeline;
+    if (local.mode !== 'off' && isCurrent && interruptions === this.#interruptions)
+      this.#archiveInBackground(local);
+  }
+
+  /** Never throws. After a failure the last sample stands. */
+  async pollMaster(): Promise<void> {
+    const local = this.#local;
+    const master = local?.master ?? null;
+    if (local === null || master === null || master.name === this.#options.settings().nodeName) return;
+    const began = performance.now();
+    const poll = async (client: pg.Client) => {
+      const position = await masterPosition(client, deadlineMs);
+      const segmentOf = (lsn: Lsn) => lsn / BigInt(local.segmentBytes);
+      const before = this.#sample;
+      const isAsBefore =
+        before?.oldestPending === null &&
+        before.timeline === position.timeline &&
+        segmentOf(before.flushed) === segmentOf(position.flushed);
+      const isClear = isAsBefore || !position.archives;
+      const oldestPending = isClear ? null : await oldestPendingSegment(client, deadlineMs);
+      this.#sample = { ...position, node: master.name, oldestPending };
+    };
+    try {
+      await this.#options.sessionOnMaster.run(wholeConninfo(master.conninfo), deadlineMs, poll);
+    } catch (error) {
+      this.#options.logger.debug(`could not poll the archiver of ${master.name}: ${messageOf(error)}`);
+    }
+    // A master with a long backlog needs long to list it.
+    const tookMs = performance.now() - began;
+    this.#pollAt = began + Math.min(10 * pollMs, Math.max(pollMs, 5 * tookMs));
+  }
+
+  async #judgeFormerMaster(client: pg.Client, local: LocalArchiver): Promise<void> {
+    const sample = this.#sample;
+    if (sample === null) return;
+    // With archive_mode = always this node has archived what it received.
+    const past = sample.archives && local.mode !== 'always' ? await this.#history(local) : [];
+    const segments = unconfirmedSegments(sample, past, local.segmentBytes);
+    const presence = segments.length === 0 ? null : await presenceOf(client, sample.node, deadlineMs);
+    // A former master that is back archives them, or reports the gap, itself.
+    if (presence !== null && !presence.streams) {
+      this.#promotedAt ??= performance.now();
+      const graceMs = this.#graceMs() * (presence.hasWorker ? grace.timesWithWorker : 1);
+      if (performance.now() < this.#promotedAt + graceMs) return;
+      const why = `the former master ${sample.node} was not seen to archive them, and has not come back`;
+      const details = { segments: rangesOf(segments, local.segmentBytes), why };
+      this.#options.note({ code: 'archive-gap', details });
+    }
+    this.#sample = null;
+    this.#promotedAt = null;
+  }
+
+  #graceMs(): number {
+    const { keepaliveTimeMs, keepaliveCount } = this.#options.settings();
+    const ms = grace.times * keepaliveTimeMs * keepaliveCount;
+    return Math.min(grace.longestMs, Math.max(grace.shortestMs, ms));
+  }
+
+  async #history({ timeline }: LocalArchiver): Promise<readonly PastTimeline[]> {
+    if (timeline === null || timeline === 1) return [];
+    const path = join(this.#options.settings().dataDirectory ?? '', 'pg_wal', `${hex8(timeline)}.history`);
+    return parseHistory(await readFile(path, 'utf8'));
+  }
+
+  #archiveInBackground(local: LocalArchiver): void {
+    if (this.#archiving !== null || performance.now() < this.#archiveAt) return;
+    const archiving = new AbortController();
+    this.#archiving = archiving;
+    void this.#archive(local, archiving.signal)
+      .catch((error: unknown) => {
+        this.#options.logger.warn(`could not archive the pending WAL of this node: ${messageOf(error)}`);
+        return 1;
+      })
+      .then((left) => {
+        this.#archiving = null;
+        if (archiving.signal.aborted) return;
+        this.#archiveAt = left === 0 ? Number.POSITIVE_INFINITY : performance.now() + this.#retryMs;
+        this.#retryMs = Math.min(retryMs.longest, 2 * this.#retryMs);
+      });
+  }
+
+  async #archive(local: LocalArchiver, signal: AbortSignal): Promise<number> {
+    const { dataDirectory, lostWalLimitBytes } = this.#options.settings();
+    if (dataDirectory === null || (await pendingFiles(dataDirectory)).length === 0) return 0;
+    return archivePending({
+      dataDirectory,
+      settings: local,
+      environment: await postmasterEnvironment(dataDirectory),
+      shared: await this.#history(local),
+      systemIdentifier: local.systemIdentifier,
+      segmentBytes: local.segmentBytes,
+      isRunning: true,
+      hasArchiver: !local.inRecovery || local.mode === 'always',
+      deadlineMs: commandBoundMs,
+      limitBytes: lostWalLimitBytes,
+      signal,
+      onNote: this.#options.note,
+    });
+  }
+}
+
+/**
+ * The whole segments before the fork that the former master was not seen to archive. One segment that was
+ * completed after the last poll does not count if none was pending: a healthy archiver takes it at once.
+ */
+export function unconfirmedSegments(
+  sample: ArchiverSample,
+  past: readonly PastTimeline[],
+  segmentBytes: number,
+): readonly string[] {
+  const fork = past.find(({ timeline }) => timeline === sample.timeline)?.end;
+  if (fork === undefined) return [];
+  const size = BigInt(segmentBytes);
+  const { oldestPending, flushed } = sample;
+  const first =
+    oldestPending === null ? flushed - (flushed % size) : segmentStart(oldestPending, segmentBytes);
+  const names: string[] = [];
+  for (let start = first; start + size <= fork; start += size) {
+    const timeline = past.find(({ end }) => end >= start + size)?.timeline ?? sample.timeline;
+    names.push(segmentName(timeline, start, segmentBytes));
+  }
+  return oldestPending === null && names.length < 2 ? [] : names;
+}

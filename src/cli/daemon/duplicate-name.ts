@@ -1,0 +1,118 @@
+/**
+ * Two servers must not go by one name: a copied host brings the name of its model along, and each of the two would count a vote of its
+ * own as that of the one node. Looked at where a worker starts: the registry says where the node of that name is.
+ */
+import type pg from 'pg';
+import { queryWithDeadline, withClient } from '../../postgres/connect.js';
+import { wholeConninfo } from '../../postgres/node-address.js';
+import { isWorkerSql } from '../../postgres/worker-role.js';
+import type { LoadedSettings } from '../../settings/load.js';
+import type { Settings } from '../../settings/settings.js';
+import { describeTarget } from '../connection/session.js';
+import { howToSee, isSeen, whyUnseen } from '../connection/unseen-server.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+
+const boundMs = 2000;
+
+/** Which server it is: no other has started at that microsecond on that port. $1 = the name. */
+const identitySql = `select extract(epoch from pg_postmaster_start_time())::text || ' ' || current_setting('port') as server,
+  coalesce(current_setting('pg_keeper.node_name', true) = $1, false) or exists (select from pg_stat_activity a
+    where a.application_name like 'pgk %' and ${isWorkerSql}
+      and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || $1, 63) = a.application_name) as goes_by_it`;
+
+interface Identity {
+  readonly server: string;
+  readonly goes_by_it: boolean;
+}
+
+/** Null = it does not answer, or does not tell. */
+async function asked<T>(conninfo: string, look: (client: pg.Client) => Promise<T>): Promise<T | null> {
+  try {
+    return await withClient(
+      conninfo,
+      {
+        applicationName: 'pgkeeper settings',
+        connectTimeoutMs: boundMs,
+      },
+      async (client) => {
+        return await look(client);
+      },
+    );
+  } catch {
+    return null;
+  }
+}
+
+async function identityOf(client: pg.Client, name: string): Promise<Identity | null> {
+  const { rows } = await queryWithDeadline(client, identitySql, [name], boundMs);
+  return (rows[0] as Identity | undefined) ?? null;
+}
+
+/**
+ * A master's worker that is started under a wrong name would find that it is no node, and leave the master to itself. No row where the server is
+ * no master, or has a registry that came with a dump.
+ */
+const strangerSql = `select c.master from pgkeeper.cluster_state c
+  where not pg_is_in_recovery() and c.master is not null
+    and c.system_identifier = (select p.system_identifier::text from pg_control_system() p)`;
+
+type Place =
+  | { readonly kind: 'registered'; readonly conninfo: string; readonly identity: Identity | null }
+  | { readonly kind: 'stranger'; readonly master: string | null };
+
+async function placeOf(client: pg.Client, name: string): Promise<Place> {
+  const sql = 'select conninfo from pgkeeper.node_info where name = $1';
+  const { rows } = await queryWithDeadline(client, sql, [name], boundMs);
+  const row = rows[0] as { readonly conninfo: string } | undefined;
+  if (row !== undefined)
+    return { kind: 'registered', conninfo: row.conninfo, identity: await identityOf(client, name) };
+  const found = await queryWithDeadline(client, strangerSql, [], boundMs);
+  return {
+    kind: 'stranger',
+    master: (found.rows[0] as { readonly master: string } | undefined)?.master ?? null,
+  };
+}
+
+/**
+ * Throws where this worker must not run beside that server: it could not end it, or goes by a wrong name. All is asked on one session: beside a
+ * master whose worker is started again its guard counts the time.
+ */
+export async function refuseWrongPlace(loaded: LoadedSettings, settings: Settings): Promise<void> {
+  if (loaded.server.kind !== 'asked') return;
+  const { nodeName, dataDirectory } = settings;
+  const own = await asked(loaded.ownConninfo, async (client) => ({
+    isSeen: await isSeen(client, dataDirectory ?? ''),
+    place: await placeOf(client, nodeName).catch(() => null),
+  }));
+  if (own?.isSeen === false) throw new CommandFailure(exitCodes.refused, whyUnseen, [howToSee]);
+  const place = own?.place;
+  if (place?.kind === 'stranger' && place.master !== null) throw strangerRefusal(nodeName, place.master);
+  if (place?.kind === 'registered' && place.identity !== null)
+    await refuseNamesake(nodeName, wholeConninfo(place.conninfo), place.identity);
+}
+
+/** The server takes writes in a cluster that knows no node of this name. */
+function strangerRefusal(nodeName: string, master: string): CommandFailure {
+  return new CommandFailure(
+    exitCodes.refused,
+    `no node is called ${nodeName}, and this server takes writes in a cluster whose master is ${master}`,
+    [
+      `Is this ${master}? Then its worker goes by that name: set pg_keeper.node_name (or --node-name, PGKEEPER_NODE_NAME) to ${master}.`,
+      'Was this node removed? Then its server needs no worker.',
+    ],
+  );
+}
+
+/** Throws when the node of this name is another server, which answers and goes by it. One that is away is no hindrance: this may be its successor. */
+async function refuseNamesake(nodeName: string, conninfo: string, own: Identity): Promise<void> {
+  const there = await asked(conninfo, (client) => identityOf(client, nodeName));
+  if (there === null || there.server === own.server || !there.goes_by_it) return;
+  throw new CommandFailure(
+    exitCodes.refused,
+    `${nodeName} is another server: the registry has it at ${describeTarget(conninfo)}, and that answers by this name`,
+    [
+      `Is this one a copy of it? Give it a pg_keeper.node_name of its own, and the same as application_name in primary_conninfo.`,
+      `Has ${nodeName} moved here? Stop the other server first, then, on the master: UPDATE pgkeeper.node_info SET conninfo = '...' WHERE name = '${nodeName.replaceAll("'", "''")}';`,
+    ],
+  );
+}

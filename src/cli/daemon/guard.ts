@@ -1,0 +1,19 @@
+/** `pgkeeper guard`: started by a worker, not by people. */
+import { createLogger, goOnWithoutReader } from '../../logging.js';
+import { logWriter } from '../../process/disk/log-relay.js';
+import { runGuard } from '../../process/guard/guard.js';
+import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+
+export interface GuardCommandOptions {
+  readonly dataDirectory: string;
+  readonly nodeName: string;
+}
+
+export async function runGuardCommand(options: GuardCommandOptions): Promise<ExitCode> {
+  const { dataDirectory, nodeName } = options;
+  process.title = `pg_keeper: ${nodeName} (guard)`;
+  goOnWithoutReader();
+  const logger = createLogger('info', nodeName, process.stdout.isTTY === true, logWriter(dataDirectory));
+  await runGuard({ dataDirectory, log: (reason, message) => logger.warn({ reason }, message) });
+  return exitCodes.done;
+}

@@ -1,0 +1,235 @@
+/**
+ * The worker's upkeep, every 10 s: has the server reloaded its files, which objects are installed, are there old events, are the
+ * replication slots right, where does the server log to, has the WAL archive a gap? Tells the log what changed.
+ * Decides nothing, and nothing waits for it.
+ */
+import type pg from 'pg';
+import type { Note } from '../../core/model/reasons.js';
+import type { SlotAction } from '../../core/replication/slot-plan.js';
+import type { Logger } from '../../logging.js';
+import { KeptSession } from '../../postgres/kept-session.js';
+import { rehearseEpoch } from '../../postgres/rehearsal.js';
+import { type InstalledSchema, judgeSchema } from '../../postgres/schema-version.js';
+import { describeAction, type SlotReport, tendSlots } from '../../postgres/slots.js';
+import { eventBatch, lookAfter } from '../../postgres/upkeep.js';
+import { nameThatShows } from '../../postgres/worker-settings.js';
+import { learnLogFile } from '../../process/log-file.js';
+import type { Settings } from '../../settings/settings.js';
+import { messageOf } from '../../text/error-text.js';
+import type { WorkerView } from '../../worker/worker.js';
+import { programVersion } from '../terminal/version.js';
+import { ArchiveUpkeep } from './archive-upkeep.js';
+
+const upkeepMs = 10_000;
+/** After a change of the cluster; long enough to stay out of the way of a failover. */
+const soonMs = 1000;
+/** Between two looks for old events where there was not a whole batch of them. */
+const retentionPauseMs = 600_000;
+/** How often the upkeep asks whether the master's archiver is to be polled. */
+const archiverTickMs = 250;
+/** Of every statement. */
+const deadlineMs = 3000;
+
+export interface WorkerUpkeepOptions {
+  readonly settings: () => Settings;
+  readonly logger: Logger;
+  /** For the log and the events table. */
+  readonly note: (note: Note) => void;
+  /** Was every other node seen to have the replication slot of this one? */
+  readonly slotIsEverywhere: () => boolean;
+  /** The server answered; `reloaded`: it has read its files again since the last time. */
+  readonly onAnswer: (reloaded: boolean) => void;
+}
+
+export class WorkerUpkeep {
+  readonly #options: WorkerUpkeepOptions;
+  readonly #session = new KeptSession('pgkeeper upkeep');
+  readonly #sessionOnMaster = new KeptSession('pgkeeper upkeep');
+  readonly #archive: ArchiveUpkeep;
+  #archiverTimer: NodeJS.Timeout | null = null;
+  /** A poll of the master's archiver, while it uses the session on the master. */
+  #archiverPoll: Promise<void> | null = null;
+  #learnsLogFile = false;
+  #view: WorkerView = { state: '', nodes: 0, hasRole: false, masterLeaves: false };
+  /** A worker that was started with a wrong database finds no node, and must not take their slots away. */
+  #hadNodes = false;
+  #timer: NodeJS.Timeout | null = null;
+  #soon: NodeJS.Timeout | null = null;
+  #polling = false;
+  #confLoadedAt: string | null = null;
+  #schemaSaid = '';
+  #failuresSaid = '';
+  #retentionAt = 0;
+  #rehearsed = false;
+
+  constructor(options: WorkerUpkeepOptions) {
+    this.#options = options;
+    this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
+  }
+
+  start(): void {
+    this.#timer = setInterval(() => this.#poll(), upkeepMs);
+    this.#poll();
+  }
+
+  stop(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    if (this.#soon !== null) clearTimeout(this.#soon);
+    if (this.#archiverTimer !== null) clearInterval(this.#archiverTimer);
+    this.#timer = null;
+    this.#archive.interrupt();
+    this.#endSessions();
+  }
+
+  #endSessions(): void {
+    this.#session.end();
+    this.#sessionOnMaster.end();
+  }
+
+  /**
+   * Something has changed that slots depend on: the next time need not be awaited. Standbys come after the master, which makes the
+   * slots they look for, and not at the same time, since each starts its WAL receiver anew.
+   */
+  soon(): void {
+    if (this.#timer === null) return;
+    if (this.#soon !== null) clearTimeout(this.#soon);
+    const isMaster = this.#view.state.startsWith('master:');
+    this.#soon = setTimeout(() => this.#poll(), isMaster ? soonMs : (1.5 + Math.random()) * soonMs);
+  }
+
+  /** A new role or another number of nodes brings the next time forward. */
+  show(view: WorkerView): void {
+    const before = this.#view;
+    this.#view = view;
+    this.#hadNodes ||= view.nodes > 0;
+    if (view.masterLeaves && !before.masterLeaves) {
+      this.#sessionOnMaster.end();
+      if (view.state.startsWith('master:')) this.#session.end();
+    }
+    if (!isCalm(view)) this.#archive.interrupt();
+    if (view.nodes !== before.nodes || isCalm(view) !== isCalm(before)) this.soon();
+  }
+
+  #poll(): void {
+    if (this.#timer === null) return;
+    if (this.#polling) return this.soon();
+    this.#polling = true;
+    const work = async (client: pg.Client) => {
+      const settings = this.#options.settings();
+      const { eventRetentionMs, nodeName, manageSlots } = settings;
+      const isMaster = this.#view.hasRole && this.#view.state.startsWith('master:');
+      const tidies = isMaster && eventRetentionMs > 0 && performance.now() >= this.#retentionAt;
+      const found = await lookAfter(
+        client,
+        tidies ? eventRetentionMs : null,
+        nameThatShows(settings),
+        deadlineMs,
+      );
+      if (tidies) this.#sayDeleted(found.deletedEvents);
+      this.#saySchema(found.schema);
+      const reloaded = this.#confLoadedAt !== null && this.#confLoadedAt !== found.confLoadedAt;
+      this.#confLoadedAt = found.confLoadedAt;
+      this.#options.onAnswer(reloaded);
+      this.#learnLogFile(settings.dataDirectory);
+      await this.#archiverPoll;
+      if (!isCalm(this.#view) || !this.#hadNodes) return;
+      if (!isMaster) await this.#rehearse();
+      const isEverywhere = this.#options.slotIsEverywhere();
+      const isLeftAlone = this.#view.state === 'maintenance';
+      const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
+      this.#saySlots(await tendSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed));
+      if (isCalm(this.#view)) await this.#tendArchive(client);
+    };
+    this.#session
+      .run(this.#options.settings().ownConninfo, deadlineMs, work)
+      .catch(() => undefined)
+      .finally(() => {
+        this.#polling = false;
+        // Opened while it was stopped.
+        if (this.#timer === null) this.#endSessions();
+      });
+  }
+
+  /** Nothing waits for it, since the disk may hang. */
+  #learnLogFile(dataDirectory: string | null): void {
+    if (dataDirectory === null || this.#learnsLogFile) return;
+    this.#learnsLogFile = true;
+    learnLogFile(dataDirectory)
+      .catch((error: unknown) =>
+        this.#options.logger.debug(`could not note the log file: ${messageOf(error)}`),
+      )
+      .finally(() => {
+        this.#learnsLogFile = false;
+      });
+  }
+
+  async #tendArchive(client: pg.Client): Promise<void> {
+    await this.#archive
+      .tend(client)
+      .catch((error: unknown) =>
+        this.#options.logger.debug(`could not examine the WAL archiving: ${messageOf(error)}`),
+      );
+    if (this.#timer === null) return;
+    if (this.#archive.isWaiting()) this.soon();
+    if (this.#archive.isWatching())
+      this.#archiverTimer ??= setInterval(() => this.#pollArchiver(), archiverTickMs);
+  }
+
+  #pollArchiver(): void {
+    if (this.#polling || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
+    this.#archiverPoll = this.#archive.pollMaster().finally(() => {
+      this.#archiverPoll = null;
+      if (this.#timer === null || this.#view.masterLeaves) this.#sessionOnMaster.end();
+    });
+  }
+
+  async #rehearse(): Promise<void> {
+    if (this.#rehearsed) return;
+    this.#rehearsed = true;
+    await rehearseEpoch();
+  }
+
+  #sayDeleted(deletedEvents: number): void {
+    this.#retentionAt = performance.now() + (deletedEvents < eventBatch ? retentionPauseMs : 0);
+    if (deletedEvents > 0)
+      this.#options.logger.debug({ deletedEvents }, `${deletedEvents} old events deleted`);
+  }
+
+  /** Nothing installed is told elsewhere: it may be meant so. */
+  #saySchema(schema: InstalledSchema | null): void {
+    if (schema === null || schema.kind === 'missing') return;
+    const { logger } = this.#options;
+    const verdict = judgeSchema(schema, programVersion());
+    const text = verdict.kind === 'usable' ? '' : `${verdict.reason}; ${verdict.mend}`;
+    if (text === this.#schemaSaid) return;
+    this.#schemaSaid = text;
+    if (verdict.kind === 'usable') logger.info(`the installed objects have version ${verdict.version} now`);
+    else logger.warn(`${text}${verdict.kind === 'differs' ? '; the worker goes on with them' : ''}`);
+  }
+
+  #saySlots({ done, failures }: SlotReport): void {
+    const { logger } = this.#options;
+    for (const action of done) logger[levelOf(action)](describeAction(action));
+    const text = failures.join('; ');
+    if (text !== '' && text !== this.#failuresSaid) logger.warn(text);
+    this.#failuresSaid = text;
+  }
+}
+
+/**
+ * No election is near, so that nothing of its time is taken, and no slot changes under it. A standby in maintenance stands in none, and
+ * receives WAL all the time: slots that stood still would keep all of it.
+ */
+function isCalm({ state, hasRole, masterLeaves }: WorkerView): boolean {
+  return hasRole && !masterLeaves && /^(master:.*|standby:(connected|ready)|maintenance)$/.test(state);
+}
+
+function levelOf(action: SlotAction): 'debug' | 'info' | 'warn' {
+  if (action.kind === 'advance') return 'debug';
+  return action.kind === 'remake' && action.since === 'lost' ? 'warn' : 'info';
+}
+
+function failed(error: unknown): SlotReport {
+  const text = messageOf(error);
+  return { done: [], failures: [`the replication slots could not be looked at: ${text}`] };
+}

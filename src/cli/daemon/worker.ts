@@ -1,0 +1,331 @@
+/**
+ * `pgkeeper worker`: the one place where settings, core and adapters are put together, and where signals arrive.
+ * What the worker then does is not here.
+ */
+import { setFlagsFromString } from 'node:v8';
+import { slotNameOf } from '../../core/formats/slot-names.js';
+import { type CoreSettings, pollDeadlineMs, startupPolls } from '../../core/model/types.js';
+import { createLogger, decisionLog, goOnWithoutReader, type Logger } from '../../logging.js';
+import type { Emit, Ports } from '../../ports.js';
+import { DiskNotices } from '../../postgres/disk-notices.js';
+import { PostgresNotifications } from '../../postgres/notifications.js';
+import { PgBouncerPools } from '../../postgres/pools.js';
+import { PostgresProbe } from '../../postgres/probe.js';
+import { PostgresVoterSessions } from '../../postgres/voter-sessions.js';
+import { systemClock } from '../../process/clock.js';
+import { Disk } from '../../process/disk/disk.js';
+import { DiskProbe } from '../../process/disk/disk-probe.js';
+import { markBoundMs } from '../../process/disk/frozen-fence.js';
+import { logWriter } from '../../process/disk/log-relay.js';
+import { GuardLink } from '../../process/guard/guard-link.js';
+import { CommandHooks } from '../../process/hook.js';
+import { LocalServer } from '../../process/own-server.js';
+import { createServerControl } from '../../process/server-control.js';
+import { ServiceManager } from '../../process/service-manager.js';
+import { claimDataDirectory } from '../../process/single-worker.js';
+import { WalTail } from '../../process/wal-tail.js';
+import { type Heard, type LoadedSettings, type LoadRequest, loadSettings } from '../../settings/load.js';
+import { coreSettingsOf, type Settings } from '../../settings/settings.js';
+import { Worker, type WorkerView } from '../../worker/worker.js';
+import { howToSee, seesServer, whyUnseen } from '../connection/unseen-server.js';
+import { usableSettings } from '../connection/usable-settings.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { refuseWrongPlace } from './duplicate-name.js';
+import { shownSettings } from './shown-settings.js';
+import { handOver } from './switchover-at-stop.js';
+import { WorkerUpkeep } from './upkeep.js';
+
+/** Ending sessions takes a moment; a frozen server must not hold up the end of the worker. */
+const stopBoundMs = 3000;
+/** Whatever the worker waits for then, it has started: systemd need not wait for a server that is down. */
+const readyBoundMs = 10_000;
+
+/** Runs until a signal ends it. */
+export async function runWorker(request: LoadRequest, handover = false): Promise<ExitCode> {
+  // Until there is something to reload: a signal that comes early must not end the worker.
+  process.on('SIGHUP', () => undefined);
+  // Else V8 throws away the code of what has not run for long, such as an election, and compiles it again when it is needed most.
+  setFlagsFromString('--no-flush-bytecode');
+  const loaded = await loadSettings({ ...request, finishesCopies: true });
+  const settings = usableSettings(loaded);
+  if (!(await claimDataDirectory(settings.dataDirectory ?? '')))
+    throw new CommandFailure(
+      exitCodes.refused,
+      `another worker runs for ${settings.dataDirectory} on this host`,
+      ['One is enough. To start this one instead, stop that one first (systemctl stop pgkeeper).'],
+    );
+  await refuseWrongPlace(loaded, settings);
+  const daemon = new Daemon(request, loaded, settings, handover);
+  return daemon.run();
+}
+
+class Daemon {
+  readonly #request: LoadRequest;
+  readonly #logger: Logger;
+  readonly #worker: Worker;
+  readonly #service: ServiceManager;
+  readonly #upkeep: WorkerUpkeep;
+  #diskProbe: DiskProbe | null = null;
+  /** The server runs and is a node of a cluster. */
+  #isServing = false;
+  /** The name, the place and the way to the server stay as they were at the start. */
+  #settings: Settings;
+  #core: CoreSettings;
+  /** By the server's last answer. */
+  #heard: Heard | null = null;
+  /** Else the settings are read again with its next answer. */
+  #serverAsked = false;
+  #shownState = '';
+  #stopping = false;
+  readonly #handover: boolean;
+  #told = false;
+  #loggedNotes: readonly string[] = [];
+  #end: (code: ExitCode) => void = () => undefined;
+
+  constructor(request: LoadRequest, loaded: LoadedSettings, settings: Settings, handover: boolean) {
+    this.#request = request;
+    this.#handover = handover;
+    this.#settings = settings;
+    this.#core = coreSettingsOf(settings);
+    this.#hear(loaded);
+    const write = logWriter(settings.dataDirectory ?? '');
+    this.#logger = createLogger(settings.logLevel, settings.nodeName, process.stdout.isTTY === true, write);
+    this.#service = new ServiceManager(process.env, (message) => this.#logger.warn(message));
+    this.#upkeep = new WorkerUpkeep({
+      settings: () => this.#settings,
+      logger: this.#logger,
+      note: (note) => this.#worker.note(note),
+      slotIsEverywhere: () => this.#worker.slotIsEverywhere(slotNameOf(this.#settings.nodeName)),
+      // Settings count from the server's reload on, as everywhere in PostgreSQL; a worker started first reads them late.
+      onAnswer: (reloaded) => {
+        if (reloaded || !this.#serverAsked) this.#reload();
+      },
+    });
+    this.#worker = new Worker(
+      this.#core,
+      (emit) => this.#ports(emit),
+      (view) => this.#show(view),
+    );
+    this.#logNewNotes(loaded);
+    const { watchdogMs } = this.#service;
+    if (watchdogMs !== null && watchdogMs > settings.leaseTtlMs / 2)
+      this.#logger.warn(
+        `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a worker that hangs costs a failover`,
+      );
+  }
+
+  #ports(emit: Emit): Ports {
+    const { nodeName, ownConninfo } = this.#settings;
+    const deadlineMs = () => pollDeadlineMs(this.#core);
+    const dataDirectory = () => this.#settings.dataDirectory ?? '';
+    const walTail = new WalTail(dataDirectory());
+    const control = createServerControl({
+      dataDirectory,
+      binDirectory: () => this.#settings.binDirectory,
+      startCommand: () => this.#settings.startCommand,
+      stopCommand: () => this.#settings.stopCommand,
+      lostWalLimitBytes: () => this.#settings.lostWalLimitBytes,
+      onNote: (note) => emit({ kind: 'note', ...note }),
+    });
+    const disk = new Disk(dataDirectory());
+    const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
+    this.#diskProbe = this.#probeOf(disk, server, emit);
+    const hooks = {
+      nodeName,
+      commands: () => ({
+        fencing: this.#settings.fencingCommand,
+        after: this.#settings.afterCommand,
+        async: this.#settings.asyncCommand,
+      }),
+      deadlineMs: () => this.#settings.commandTimeoutMs,
+      dataDirectory,
+      conninfoOf: (node: string) => this.#worker.conninfoOf(node),
+      log: (outcome: { readonly hook: string; readonly ok: boolean; readonly tookMs: number }) =>
+        this.#logger[outcome.ok ? 'info' : 'warn'](
+          outcome,
+          `${outcome.hook}_command ${outcome.ok ? 'succeeded' : 'failed'} after ${outcome.tookMs} ms`,
+        ),
+    };
+    return {
+      clock: systemClock,
+      voters: new PostgresVoterSessions(
+        {
+          nodeName,
+          ownConninfo,
+          leaseTtlMs: () => this.#settings.leaseTtlMs,
+          connectTimeoutMs: deadlineMs,
+          startupTimeoutMs: () => startupPolls * deadlineMs(),
+          endsWithinRecord: (look) => walTail.endsWithinRecord(look),
+        },
+        emit,
+      ),
+      probe: new PostgresProbe(ownConninfo, emit),
+      guard: new GuardLink({
+        dataDirectory,
+        command: [
+          process.execPath,
+          process.argv[1] ?? '',
+          'guard',
+          '-D',
+          dataDirectory(),
+          '--node-name',
+          nodeName,
+        ],
+        log: (message) => this.#logger.warn(message),
+        isDiskStalled: () => disk.waitingMs('data') > markBoundMs,
+      }),
+      notifications: new PostgresNotifications(ownConninfo, deadlineMs, emit),
+      server,
+      hooks: new CommandHooks(hooks, emit),
+      pools: new PgBouncerPools({ nodeName, consoles: () => this.#settings.pgbouncer }, emit),
+      log: decisionLog(this.#logger),
+    };
+  }
+
+  #probeOf(disk: Disk, server: LocalServer, emit: Emit): DiskProbe {
+    const { nodeName, ownConninfo } = this.#settings;
+    const notices = new DiskNotices(nodeName, () =>
+      server.nodes().map(({ name, conninfo }) => (name === nodeName ? ownConninfo : conninfo)),
+    );
+    return new DiskProbe({
+      disk,
+      emit,
+      failoverMs: () => this.#failoverMs(),
+      mayWrite: () => this.#isServing,
+      warn: (message) => this.#logger.warn(message),
+      onTroubles: (troubles) => notices.show(troubles),
+    });
+  }
+
+  run(): Promise<ExitCode> {
+    return new Promise((resolve) => {
+      const end = (code: ExitCode) => {
+        if (this.#stopping) return;
+        this.#stopping = true;
+        this.#upkeep.stop();
+        this.#diskProbe?.stop();
+        endWatch();
+        const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
+        Promise.race([Promise.all([this.#worker.stop(), this.#service.stopping()]), bound]).then(
+          () => resolve(code),
+          () => resolve(code),
+        );
+      };
+      this.#end = end;
+      for (const signal of ['SIGTERM', 'SIGINT'] as const)
+        process.on(signal, () => {
+          this.#logger.info({ signal }, `worker stops: ${signal}`);
+          // A second signal does not wait.
+          const first = !this.#told;
+          this.#told = true;
+          if (this.#handover && first) void this.#handOver().then(() => end(exitCodes.done));
+          else end(exitCodes.done);
+        });
+      process.on('SIGHUP', () => {
+        this.#service.reloading();
+        this.#reload(() => this.#service.reloaded());
+      });
+      goOnWithoutReader();
+      const crash = (error: unknown) => {
+        const stack = error instanceof Error ? error.stack : String(error);
+        this.#logger.fatal({ error: stack }, 'worker crashes: an invariant is broken');
+        process.exit(exitCodes.failed);
+      };
+      process.on('uncaughtException', crash);
+      process.on('unhandledRejection', crash);
+      this.#logger.info(shownSettings(this.#settings), `settings: T = ${this.#failoverMs()} ms`);
+      this.#worker.start();
+      this.#upkeep.start();
+      this.#diskProbe?.check();
+      const endWatch = this.#service.watch(() => this.#worker.takesTurns());
+      setTimeout(() => this.#service.ready(), readyBoundMs).unref();
+    });
+  }
+
+  #handOver(): Promise<void> {
+    const log = (message: string) => this.#logger.info(message);
+    return handOver(this.#settings.ownConninfo, () => this.#shownState, log);
+  }
+
+  /** `pg_keeper: n1 (master:connected, 3)`, as in the original; ps shows as much of it as the command line was long. */
+  #show(view: WorkerView): void {
+    const { state, nodes, hasRole } = view;
+    this.#upkeep.show(view);
+    this.#shownState = hasRole ? state : '';
+    const wasServing = this.#isServing;
+    this.#isServing = hasRole && nodes > 0 && !['unreachable', 'fenced', 'rejoining'].includes(state);
+    // At once: a full disk that has crashed the server may have room again after the restart.
+    if (this.#isServing !== wasServing) this.#diskProbe?.check();
+    const text = `${this.#settings.nodeName} (${state}, ${nodes})`;
+    process.title = `pg_keeper: ${text}`;
+    this.#service.status(text);
+    if (hasRole) this.#service.ready();
+  }
+
+  async #endUnlessSeen(): Promise<void> {
+    if (await seesServer(this.#settings.ownConninfo, this.#settings.dataDirectory ?? '')) return;
+    this.#logger.fatal(`${whyUnseen}. ${howToSee}`);
+    this.#end(exitCodes.refused);
+  }
+
+  #failoverMs(): number {
+    return this.#core.keepaliveTimeMs * this.#core.keepaliveCount;
+  }
+
+  #reload(whenDone: () => void = () => undefined): void {
+    loadSettings({ ...this.#request, heard: this.#heard }).then(
+      (loaded) => {
+        this.#take(loaded);
+        whenDone();
+      },
+      (error: unknown) => {
+        this.#logger.error({ error: String(error) }, 'settings could not be read again');
+        whenDone();
+      },
+    );
+  }
+
+  #logNewNotes({ notes }: LoadedSettings): void {
+    for (const note of notes) if (!this.#loggedNotes.includes(note)) this.#logger.warn(note);
+    this.#loggedNotes = notes;
+  }
+
+  #hear({ server }: LoadedSettings): void {
+    this.#serverAsked = server.kind === 'asked';
+    if (server.kind === 'asked') this.#heard = server.heard;
+  }
+
+  #take(loaded: LoadedSettings): void {
+    const isFirst = !this.#serverAsked;
+    this.#hear(loaded);
+    this.#logNewNotes(loaded);
+    // Its server was down when this worker started.
+    if (isFirst && this.#serverAsked) void this.#endUnlessSeen();
+    if (loaded.settings === null) {
+      const text = `settings are refused, the old ones stay: ${loaded.problems.join('; ')}`;
+      this.#logger.error({ problems: loaded.problems }, text);
+      return;
+    }
+    const next = { ...loaded.settings, ...pick(this.#settings, fixed) };
+    const needRestart = fixed.filter((key) => loaded.settings?.[key] !== this.#settings[key]);
+    if (needRestart.length > 0)
+      this.#logger.warn(
+        { needRestart },
+        `takes effect after a restart of the worker: ${needRestart.join(', ')}`,
+      );
+    const before = JSON.stringify(this.#settings);
+    this.#settings = next;
+    if (JSON.stringify(next) === before) return;
+    this.#core = coreSettingsOf(next, this.#core.seed);
+    this.#logger.level = next.logLevel;
+    this.#logger.info(shownSettings(next), 'settings changed');
+    this.#worker.changeSettings(this.#core);
+    this.#upkeep.soon();
+  }
+}
+
+const fixed = ['nodeName', 'ownConninfo', 'dataDirectory'] as const;
+
+function pick<T, K extends keyof T>(from: T, keys: readonly K[]): Pick<T, K> {
+  return Object.fromEntries(keys.map((key) => [key, from[key]])) as Pick<T, K>;
+}

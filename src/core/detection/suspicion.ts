@@ -1,0 +1,269 @@
+/**
+ * Is the master gone? Own polls, definite evidence of a crash, and what the others see. Three-valued throughout: no
+ * answer counts neither way.
+ */
+
+import { parseConninfo } from '../formats/conninfo.js';
+import { remembering } from '../formats/memoize.js';
+import {
+  everybody,
+  linkOf,
+  masterLink,
+  observe,
+  ownLink,
+  seenSince,
+  voterNamed,
+  votersOf,
+} from '../links/links.js';
+import { due, note, type Turn, wake } from '../links/turn.js';
+import type { Arrived, Keeper, Link, Standby, Suspicion } from '../model/state.js';
+import { failoverTimeMs, type Observation, pollDeadlineMs, type Voter } from '../model/types.js';
+
+/** Host and port a conninfo leads to, as pg_stat_wal_receiver would show them. */
+export const addressOf = remembering((conninfo): { readonly host: string; readonly port: number } | null => {
+  const parsed = parseConninfo(conninfo);
+  if (parsed.kind !== 'parsed') return null;
+  const host = parsed.keywords.get('host') || parsed.keywords.get('hostaddr') || '';
+  return { host, port: Number(parsed.keywords.get('port') || '5432') };
+});
+
+/** Does that server's WAL receiver get messages from this voter? */
+export function streamsFrom(obs: Observation, source: Voter): boolean {
+  const receiver = obs.walReceiver;
+  if (receiver === null || receiver.status !== 'streaming') return false;
+  const address = addressOf(source.conninfo);
+  return address !== null && receiver.host === address.host && receiver.port === address.port;
+}
+
+/** It answers, and is a standby: its server lives, the master it was does not. */
+function isStandbyNow(link: Link): boolean {
+  return link.session === 'open' && link.obs?.inRecovery === true && Number.isFinite(link.obsAt);
+}
+
+/**
+ * By the newest word of its own worker, as the other servers show it. The server may be up again as a standby and take no sessions (its disk is
+ * full, say): from here that looks like a master that is busy, and whoever streams from it hears it. A word as old as a lease counts no more:
+ * a session outlives a cut, and the server may be master again.
+ */
+function isSaidToBeFenced(k: Keeper, link: Link): boolean {
+  if (link.session === 'open') return false;
+  let last = { saidAt: Number.NEGATIVE_INFINITY, fenced: false };
+  for (const { kind, name } of votersOf(k)) {
+    const peer = linkOf(k, name);
+    // A witness does not tell.
+    if (kind !== 'node' || peer?.session !== 'open' || peer.obs === null) continue;
+    for (const worker of peer.obs.workers) {
+      const saidAt = peer.obsAt - worker.silentMs;
+      if (worker.name === link.voter && saidAt > last.saidAt) last = { saidAt, fenced: worker.fenced };
+    }
+  }
+  return last.fenced && k.now - last.saidAt < k.settings.leaseTtlMs;
+}
+
+function isMasterNoMore(k: Keeper, link: Link): boolean {
+  return isStandbyNow(link) || isSaidToBeFenced(k, link);
+}
+
+/** Time of the last sign of life from the master; before the first one the startup grace counts from our start. */
+function lastMasterLife(k: Keeper, link: Link): number {
+  const { startupGraceMs } = k.settings;
+  // It is the one to become master again: others stand only when it has had its time and did not.
+  if (isStandbyNow(link))
+    return Math.max(k.seenMasterAt, k.startedAt + startupGraceMs) + failoverTimeMs(k.settings);
+  const seen = k.registry !== null && k.seenMasterEpoch === k.registry.epoch;
+  const masterAt = seen ? k.seenMasterAt : k.startedAt + startupGraceMs;
+  return isSaidToBeFenced(k, link) ? masterAt : Math.max(link.lastAlive, masterAt);
+}
+
+/** Cut sessions and a refused new connection, after we saw this epoch's master ourselves: a crash, not a silence. */
+function hasCrashEvidence(k: Keeper, link: Link): boolean {
+  return (
+    k.settings.fastFailover &&
+    k.seenMasterEpoch === k.registry?.epoch &&
+    votersOf(k).length !== 2 &&
+    link.session !== 'open' &&
+    ((link.cut === 'cut' && link.failure === 'refused' && link.cutAt >= link.lastAlive) ||
+      hangsFenced(k, link))
+  );
+}
+
+/** A killed process that waits for a frozen disk keeps its sockets, so sessions time out. Its worker says that it is dead. */
+function hangsFenced(k: Keeper, link: Link): boolean {
+  return (link.cut === 'timeout' || link.failure === 'timeout') && isSaidToBeFenced(k, link);
+}
+
+/** What others would say of a master that is seen to be a standby is no news. */
+function peersToAsk(k: Keeper, link: Link): readonly Voter[] {
+  if (isMasterNoMore(k, link)) return [];
+  return votersOf(k).filter(
+    (voter) =>
+      voter.kind === 'node' &&
+      voter.name !== k.settings.name &&
+      voter.name !== k.registry?.master &&
+      linkOf(k, voter.name)?.session === 'open',
+  );
+}
+
+/** Starts asking when the evidence is there: at once after a crash, else so that the answers are in at T. */
+export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
+  const link = masterLink(k);
+  const epoch = k.registry?.epoch ?? 0;
+  // What was found out about another master says nothing of this one, which was a standby then.
+  if (role.suspicion?.epoch !== epoch) role.suspicion = null;
+  if (link === undefined || role.suspicion !== null) return;
+  if (
+    link.session === 'open' &&
+    link.obs?.inRecovery === false &&
+    k.now - link.lastAlive < failoverTimeMs(k.settings) / 2
+  ) {
+    role.suspectAfter = Math.min(role.suspectAfter, k.now);
+  }
+  if (!due(k, turn, role.suspectAfter)) return;
+  const fast = hasCrashEvidence(k, link);
+  const silentAt = lastMasterLife(k, link) + failoverTimeMs(k.settings);
+  const askMs = pollDeadlineMs(k.settings);
+  if (!fast && !due(k, turn, silentAt - askMs)) return;
+  const peers = peersToAsk(k, link);
+  role.suspicion = {
+    round: k.nextId++,
+    epoch,
+    since: k.now,
+    fast,
+    peersAsked: false,
+    deadline: fast ? k.now + askMs : Math.max(silentAt, k.now + askMs / 2),
+    answers: new Map(peers.map((peer) => [peer.name, 'pending' as const])),
+  };
+  const details = {
+    master: link.voter,
+    // Of one that never answered since this worker is there nothing longer is known.
+    silentMs: Math.round(k.now - Math.max(link.lastAlive, k.startedAt)),
+    misses: link.misses,
+    failure: link.failure ?? 'silent',
+    asked: peers.length,
+  };
+  note(k, turn, fast ? 'master-crashed' : 'master-suspected', details);
+  if (!fast) askToPoll(k, turn, role.suspicion);
+}
+
+/** Each of these polls takes a new session there. */
+function askToPoll(k: Keeper, turn: Turn, suspicion: Suspicion): void {
+  suspicion.peersAsked = true;
+  const conninfo = voterNamed(k, k.registry?.master ?? '')?.conninfo ?? '';
+  const deadlineMs = pollDeadlineMs(k.settings);
+  for (const [via, answer] of suspicion.answers) {
+    if (answer !== 'pending') continue;
+    turn.effects.push({ kind: 'indirect-poll', via, conninfo, round: suspicion.round, deadlineMs });
+  }
+}
+
+export function ingestIndirectAnswer(suspicion: Suspicion, via: string, sees: boolean | null): void {
+  if (!suspicion.answers.has(via)) return;
+  suspicion.answers.set(via, sees === null ? 'no-answer' : sees ? 'sees' : 'does-not');
+}
+
+/** A server reads its clock and the time of the last message one after the other. */
+const clockSlackMs = 1000;
+
+/** A server whose WAL receiver still hears the master, by looks taken since the suspicion began, and until when it does. */
+function hearsMaster(
+  k: Keeper,
+  suspicion: Suspicion,
+  master: Voter,
+): { readonly name: string; readonly until: number } | null {
+  for (const voter of votersOf(k)) {
+    const link = linkOf(k, voter.name);
+    if (link === undefined || link.obs === null || !seenSince(link, suspicion.since)) continue;
+    const age = link.obs.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
+    // From the future: that server's clock was set back since, and no message has come by the new one.
+    if (age < -clockSlackMs) continue;
+    const until = link.obsAt + failoverTimeMs(k.settings) - age;
+    if (k.now < until && streamsFrom(link.obs, master)) return { name: voter.name, until };
+  }
+  return null;
+}
+
+/**
+ * Whoever streams from the master hears it. A look that shows it is kept in mind: when those streams are cut later, the
+ * master was seen until then all the same, and may have renewed its votes.
+ */
+export function ingestHearing(k: Keeper, arrived: Arrived): void {
+  k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));
+}
+
+/** When that server's WAL receiver last had a message of the master; -Infinity = the answer shows none. */
+export function masterHeardAt(k: Keeper, arrived: Arrived): number {
+  if (arrived.answer.kind !== 'observed') return Number.NEGATIVE_INFINITY;
+  const { observation } = arrived.answer;
+  // Also one that an operator's word has given up.
+  const master = everybody(k.forced?.before ?? k.registry).get(k.registry?.master ?? '');
+  const age = observation.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
+  if (master === undefined || age < -clockSlackMs || !streamsFrom(observation, master))
+    return Number.NEGATIVE_INFINITY;
+  return arrived.sentAt - Math.max(0, age);
+}
+
+/**
+ * After a crash a look at the others tells what they would say, on sessions that are open. Only whoever is not looked at by then is asked: N
+ * nodes would start N x N processes, on servers that have an election before them.
+ */
+const lookFirstMs = 100;
+
+/** After a crash a peer's own WAL receiver says as much as its poll: a look since then shows it no longer streams. */
+function lostItToo(k: Keeper, suspicion: Suspicion, peer: string): boolean {
+  const link = linkOf(k, peer);
+  return suspicion.fast && link !== undefined && seenSince(link, suspicion.since);
+}
+
+export type Verdict = 'pending' | 'gone' | 'seen';
+
+/** Weighs a running suspicion. */
+export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
+  const { suspicion } = role;
+  const link = masterLink(k);
+  const master = link === undefined ? undefined : voterNamed(k, link.voter);
+  if (suspicion === null || link === undefined || master === undefined) return 'seen';
+  const noMore = isMasterNoMore(k, link);
+  if (link.session === 'open' && link.lastAlive > suspicion.since && !noMore)
+    return ended(k, turn, role, 'master-back', '');
+  for (const [peer, answer] of suspicion.answers) {
+    if (answer === 'sees') return ended(k, turn, role, 'master-seen-by-peer', peer);
+  }
+  const late = due(k, turn, suspicion.deadline);
+  const every = suspicion.fast ? 10 : 100;
+  for (const voter of votersOf(k)) {
+    const peer = linkOf(k, voter.name);
+    if (peer !== undefined && voter.name !== master.name) observe(k, turn, peer, every);
+  }
+  const hearer = noMore ? null : hearsMaster(k, suspicion, master);
+  if (hearer !== null) {
+    // A silent master's last message ages past T by itself: stay on it, so that the verdict falls on time.
+    const ageing = !suspicion.fast && k.now - suspicion.since < 2 * k.settings.keepaliveTimeMs;
+    if (late && !ageing) return ended(k, turn, role, 'master-seen-by-peer', hearer.name);
+    wake(k, turn, hearer.until);
+    if (ageing) wake(k, turn, suspicion.since + 2 * k.settings.keepaliveTimeMs);
+    return 'pending';
+  }
+  const pending = [...suspicion.answers].some(
+    ([peer, answer]) => answer === 'pending' && !lostItToo(k, suspicion, peer),
+  );
+  const looked = seenSince(ownLink(k), suspicion.since);
+  if (pending && !suspicion.peersAsked && due(k, turn, suspicion.since + lookFirstMs))
+    askToPoll(k, turn, suspicion);
+  if ((pending || !looked) && !late) return 'pending';
+  if (!suspicion.fast && !late) return 'pending';
+  return 'gone';
+}
+
+function ended(
+  k: Keeper,
+  turn: Turn,
+  role: Standby,
+  code: 'master-back' | 'master-seen-by-peer',
+  peer: string,
+): Verdict {
+  note(k, turn, code, { peer, master: k.registry?.master ?? '-' });
+  if (code === 'master-seen-by-peer') k.seenByPeerAt = k.now;
+  role.suspicion = null;
+  role.suspectAfter = k.now + Math.min(1000, k.settings.keepaliveTimeMs / 2);
+  return 'seen';
+}

@@ -1,0 +1,50 @@
+/** Is a server the one that was registered under a name? */
+import type { WitnessKey } from '../model/effects.js';
+import type { ReasonCode, ReasonValue } from '../model/reasons.js';
+import type { Link } from '../model/state.js';
+import type { Observation, Registry, Voter } from '../model/types.js';
+
+/** Another cluster, another node, another server in the place of a witness: what it says and what it lends counts for nothing. */
+export function isForeign(registry: Registry, voter: Voter, obs: Observation): boolean {
+  if (voter.kind === 'witness') return !isSameWitness(voter, obs);
+  const isOtherNode = obs.nodeName !== null && obs.nodeName !== voter.name;
+  return isOtherNode || obs.systemIdentifier !== registry.systemIdentifier;
+}
+
+/** The same for a worker, which has seen that server before: a name that people change by a reload counts when they start it anew. */
+export function isForeignOn(link: Link, registry: Registry, voter: Voter, obs: Observation): boolean {
+  const isSameRun = voter.kind === 'node' && link.recognised === obs.startedAt;
+  if (isSameRun) return obs.systemIdentifier !== registry.systemIdentifier;
+  if (isForeign(registry, voter, obs)) return true;
+  link.recognised = obs.startedAt;
+  return false;
+}
+
+/** The very server that was added: a promoted copy or a restored snapshot has its data, but neither its locks nor its last row. */
+function isSameWitness(voter: Voter, obs: Observation): boolean {
+  const { identity } = voter;
+  return (
+    identity !== undefined &&
+    !obs.inRecovery &&
+    obs.systemIdentifier === identity.systemIdentifier &&
+    obs.timeline === identity.timeline &&
+    obs.address === identity.address
+  );
+}
+
+/** What is told of a server that answers in the place of `voter`. */
+export function foreignReason(
+  voter: string,
+  isWitness: boolean,
+  { systemIdentifier: identifier, timeline, address, inRecovery, nodeName }: Observation,
+): { readonly code: ReasonCode; readonly details: Readonly<Record<string, ReasonValue>> } {
+  return isWitness
+    ? { code: 'witness-changed', details: { voter, identifier, timeline, address, inRecovery } }
+    : { code: 'foreign-server', details: { voter, identifier, name: nodeName ?? 'not set' } };
+}
+
+/** How a session to that witness names the cluster; null for a node. */
+export function witnessKeyOf(registry: Registry | null, voter: Voter): WitnessKey | null {
+  if (registry === null || voter.identity === undefined) return null;
+  return { systemIdentifier: registry.systemIdentifier, token: voter.identity.token };
+}

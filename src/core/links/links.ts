@@ -1,0 +1,303 @@
+/**
+ * The kept sessions: one to every voter, open at all times so that a full server cannot keep this worker out. When to
+ * open, when to look (heartbeat), what counts as a sign of life. No role logic.
+ */
+
+import { foreignReason, isForeignOn, witnessKeyOf } from '../history/foreign-server.js';
+import { isRowless } from '../history/ranking.js';
+import type { Awaited } from '../model/effects.js';
+import type { KeeperEvent } from '../model/events.js';
+import { newLink } from '../model/new-keeper.js';
+import type { Arrived, Keeper, Link } from '../model/state.js';
+import {
+  isSignOfLife,
+  isStopping,
+  type LinkFailure,
+  type Observation,
+  pollDeadlineMs,
+  type Registry,
+  type Voter,
+} from '../model/types.js';
+import { ingestRenewal } from './renewal.js';
+import { adopt, followTrace, noteMaster } from './signs-of-life.js';
+import { due, isIdle, note, send, type Turn } from './turn.js';
+
+export function linkOf(k: Keeper, name: string): Link | undefined {
+  return k.links.get(name);
+}
+
+export function ownLink(k: Keeper): Link {
+  return k.own;
+}
+
+export function masterLink(k: Keeper): Link | undefined {
+  const master = k.registry?.master;
+  return master === null || master === undefined ? undefined : k.links.get(master);
+}
+
+/** A node seen writable with the newest epoch: the master to come back to. */
+export function livingMaster(k: Keeper): Link | undefined {
+  const link = masterLink(k);
+  if (link === undefined || link.voter === k.settings.name || link.session !== 'open' || link.obs === null)
+    return undefined;
+  const { inRecovery, registry } = link.obs;
+  const usable = !inRecovery && registry?.epoch === k.registry?.epoch && !isRowless(link.obs);
+  return usable ? link : undefined;
+}
+
+/** Voters in force. */
+export function votersOf(k: Keeper): readonly Voter[] {
+  return k.registry?.voters ?? [];
+}
+
+/** Made once for each registry row, which is never changed: asked for many times in every step. */
+const everybodyOf = new WeakMap<Registry, ReadonlyMap<string, Voter>>();
+
+/** Voters in force and nodes that ask to become one: everybody this worker talks to. */
+export function everybody(registry: Registry | null): ReadonlyMap<string, Voter> {
+  const known = registry === null ? undefined : everybodyOf.get(registry);
+  if (known !== undefined) return known;
+  const all = new Map<string, Voter>();
+  for (const voter of registry?.voters ?? []) all.set(voter.name, voter);
+  for (const node of registry?.nodes ?? []) if (!all.has(node.name)) all.set(node.name, node);
+  if (registry !== null) everybodyOf.set(registry, all);
+  return all;
+}
+
+export function voterNamed(k: Keeper, name: string): Voter | undefined {
+  return everybody(k.registry).get(name);
+}
+
+/** Links follow the registry: new voters get one, removed ones lose theirs. The own one always stays. */
+export function matchLinks(k: Keeper, turn: Turn): void {
+  if (k.linksMatch === k.registry) return;
+  k.linksMatch = k.registry;
+  const all = everybody(k.registry);
+  for (const voter of all.values()) {
+    let link = k.links.get(voter.name);
+    if (link === undefined) {
+      link = newLink(voter.name, k.now);
+      k.links.set(voter.name, link);
+    }
+    const own = voter.name === k.settings.name;
+    const witness = witnessKeyOf(k.registry, voter);
+    const isOther = link.witness?.token !== witness?.token;
+    if (link.database !== voter.database || isOther || (!own && link.conninfo !== voter.conninfo)) {
+      const wasKnown = link.database !== null;
+      link.database = voter.database;
+      link.witness = witness;
+      if (isOther) link.obs = null;
+      if (!own) link.conninfo = voter.conninfo;
+      if (wasKnown || own) endSession(k, turn, link);
+    }
+  }
+  for (const link of k.links.values()) {
+    if (link.voter === k.settings.name || all.has(link.voter)) continue;
+    endSession(k, turn, link);
+    k.links.delete(link.voter);
+  }
+}
+
+/** Ends a session from this side; its vote is gone with it. */
+export function endSession(k: Keeper, turn: Turn, link: Link): void {
+  if (link.session === 'none') return;
+  turn.effects.push({ kind: 'close', voter: link.voter });
+  // A new attempt number makes late news of the old session recognisable.
+  link.attempt += 1;
+  link.session = 'none';
+  link.busy = null;
+  link.vote = null;
+  link.lastHeldAt = Number.NEGATIVE_INFINITY;
+  link.retryAt = k.now;
+}
+
+/** Pause between attempts: short when the other side answers at once, half an interval when it is silent, or stops: it waits for one more process then. */
+function retryPauseMs(k: Keeper, link: Link): number {
+  const { keepaliveTimeMs } = k.settings;
+  if (link.failure === 'foreign') return keepaliveTimeMs;
+  if (isStopping(link.failure)) return Math.min(250, keepaliveTimeMs / 4);
+  // A dying server may reset one more connection before it refuses: the evidence must not wait for long.
+  if (link.failure === 'cut' && k.now - link.cutAt < 1000) return 10;
+  if (link.failure === 'timeout' || link.failure === 'unreachable') return Math.min(500, keepaliveTimeMs / 4);
+  const isUrgent = k.role.kind === 'electing' || (k.role.kind === 'standby' && k.role.suspicion !== null);
+  return Math.min(250, keepaliveTimeMs / 4, isUrgent ? Math.max(20, (k.now - link.cutAt) / 5) : 250);
+}
+
+export function openLinks(k: Keeper, turn: Turn): void {
+  for (const link of k.links.values()) {
+    if (link.session === 'opening' && due(k, turn, link.openingSince + openingBoundMs(k)))
+      giveUpOpening(k, turn, link);
+    if (link.session !== 'none') continue;
+    if (!due(k, turn, link.retryAt)) continue;
+    link.session = 'opening';
+    link.attempt += 1;
+    link.openingSince = k.now;
+    const { voter, conninfo, database, attempt, witness } = link;
+    turn.effects.push({
+      kind: 'open',
+      voter,
+      conninfo: voter === k.settings.name ? null : conninfo,
+      database,
+      attempt,
+      witness,
+    });
+  }
+}
+
+/** Longer than any attempt should take: each of its parts has a deadline of its own. */
+function openingBoundMs(k: Keeper): number {
+  return 4 * pollDeadlineMs(k.settings) + 1000;
+}
+
+function giveUpOpening(k: Keeper, turn: Turn, link: Link): void {
+  const { voter, attempt } = link;
+  turn.effects.push({ kind: 'close', voter });
+  lost(k, turn, link, {
+    kind: 'session-lost',
+    voter,
+    attempt,
+    failure: 'timeout',
+    detail: 'the connection never got ready',
+  });
+  link.attempt += 1;
+}
+
+/** Looks at a server when the last look is `everyMs` old. */
+export function observe(k: Keeper, turn: Turn, link: Link, everyMs: number, wait?: Awaited): void {
+  if (link.session !== 'open' || !due(k, turn, link.obsAt + everyMs)) return;
+  if (isIdle(link)) send(k, turn, link, wait === undefined ? { kind: 'observe' } : { kind: 'observe', wait });
+}
+
+/** Is what we know of that server asked for after `since`? */
+export function seenSince(link: Link, since: number): boolean {
+  return link.session === 'open' && link.obs !== null && link.obsAt >= since;
+}
+
+/** Interval of looks such that an answered look is never older than keepalive_time, and a notice is not late (lease/notice.ts). */
+export function heartbeatMs({ settings }: Keeper): number {
+  const { keepaliveTimeMs: timeMs, leaseTtlMs } = settings;
+  return Math.min(leaseTtlMs * 0.4, Math.max(timeMs - pollDeadlineMs(settings), timeMs / 2));
+}
+
+function signOfLife(link: Link, at: number): void {
+  link.lastAlive = Math.max(link.lastAlive, at);
+  link.misses = 0;
+}
+
+function lost(
+  k: Keeper,
+  turn: Turn,
+  link: Link,
+  event: Extract<KeeperEvent, { kind: 'session-lost' }>,
+): void {
+  const wasOpen = link.session === 'open';
+  const before = link.failure;
+  if (wasOpen) link.lastHeldAt = link.vote?.renewedAt ?? Number.NEGATIVE_INFINITY;
+  link.session = 'none';
+  link.busy = null;
+  link.vote = null;
+  // PostgreSQL tells the two apart only in its message, which may be in any language.
+  const isShuttingDown = event.failure === 'starting-up' && isStopping(before);
+  link.failure = isShuttingDown ? 'shutting-down' : event.failure;
+  link.detail = event.detail;
+  link.failedAt = k.now;
+  if (wasOpen) {
+    link.cut = event.failure;
+    link.cutAt = k.now;
+  }
+  // The first attempt after a cut comes at once: its refusal is the evidence a fast failover needs.
+  const isOwn = link.voter === k.settings.name;
+  const atOnce = wasOpen && event.failure !== 'timeout' && (isOwn || !isStopping(event.failure));
+  link.retryAt = atOnce ? k.now : k.now + retryPauseMs(k, link);
+  const starting = event.failure === 'starting-up' || event.failure === 'shutting-down';
+  if (!starting) link.startingSince = null;
+  else link.startingSince ??= k.now;
+  if (
+    isSignOfLife(event.failure) &&
+    (link.startingSince === null || k.now - link.startingSince < k.settings.startupGraceMs)
+  ) {
+    signOfLife(link, k.now);
+  } else {
+    link.misses += 1;
+  }
+  if (wasOpen && before === null && link.voter !== k.settings.name) {
+    note(k, turn, 'node-lost', { voter: link.voter, failure: event.failure, detail: event.detail });
+  } else noteFailure(k, turn, link, event.failure);
+}
+
+/** Logs a failure whose cause is in its detail (a password, a certificate, a full lock table), once for each cause. */
+function noteFailure(k: Keeper, turn: Turn, link: Link, failure: LinkFailure): void {
+  if ((failure !== 'speaks' && failure !== 'unreachable') || link.saidFailure === link.detail) return;
+  link.saidFailure = link.detail;
+  note(k, turn, 'cannot-connect', { voter: link.voter, detail: link.detail });
+}
+
+function leaveForeign(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
+  const { code, details } = foreignReason(link.voter, link.witness !== null, obs);
+  const said = JSON.stringify(details);
+  if (link.saidForeign !== said) note(k, turn, code, details);
+  link.saidForeign = said;
+  endSession(k, turn, link);
+  link.failure = 'foreign';
+  link.obs = null;
+  link.retryAt = k.now + retryPauseMs(k, link);
+}
+
+/** Takes in what concerns sessions; returns the answer for the role to look at, if it was one. */
+export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived | null {
+  if (event.kind !== 'session-opened' && event.kind !== 'session-lost' && event.kind !== 'answer')
+    return null;
+  const link = k.links.get(event.voter);
+  if (link === undefined) return null;
+  if (event.kind === 'session-opened') {
+    if (event.attempt !== link.attempt) return null;
+    const wasLost = link.failure !== null && link.obs !== null;
+    // The first attempt after the cut succeeds: that server was not down, and others may have had its vote meanwhile.
+    if (link.failedAt === link.cutAt) link.lastHeldAt = Number.NEGATIVE_INFINITY;
+    link.session = 'open';
+    link.openedAt = k.now;
+    link.resigned = false;
+    link.notice = null;
+    link.trace = null;
+    link.underNoticeSince = null;
+    link.failure = null;
+    link.saidFailure = null;
+    link.startingSince = null;
+    link.obsAt = Number.NEGATIVE_INFINITY;
+    signOfLife(link, link.openingSince);
+    if (wasLost && link.voter !== k.settings.name) note(k, turn, 'node-back', { voter: link.voter });
+    return null;
+  }
+  if (event.kind === 'session-lost') {
+    if (event.attempt === link.attempt) lost(k, turn, link, event);
+    return null;
+  }
+  if (link.busy === null || link.busy.id !== event.id) return null;
+  const { command, sentAt } = link.busy;
+  link.busy = null;
+  signOfLife(link, sentAt);
+  ingestRenewal(k, link, sentAt, event.underNotice);
+  if (event.answer.kind === 'observed') {
+    const { observation } = event.answer;
+    const voter = voterNamed(k, link.voter);
+    if (k.registry !== null && voter !== undefined && isForeignOn(link, k.registry, voter, observation)) {
+      leaveForeign(k, turn, link, observation);
+      return null;
+    }
+    link.saidForeign = null;
+    link.obs = observation;
+    // Gone from there, or maybe while this worker could not look: whoever fights for that epoch from now on is another one.
+    const isAfterGap = k.now - link.obsDoneAt > 0.6 * k.settings.leaseTtlMs;
+    if (observation.ballot !== link.foughtFor || isAfterGap) link.foughtFor = 0;
+    link.obsAt = sentAt;
+    link.obsDoneAt = k.now;
+    if (observation.registry !== null) adopt(k, observation.registry);
+    followTrace(k, link, observation);
+    noteMaster(k, link, observation);
+  }
+  // Answered once the session itself shows them: a look before would have them set again and again.
+  const names = command.kind === 'set-names' && event.answer.kind !== 'busy' ? command.names : null;
+  if (names !== null && link.obs !== null) link.obs = { ...link.obs, names };
+  if (event.answer.kind === 'written') adopt(k, event.answer.registry);
+  return { voter: event.voter, command, sentAt, answer: event.answer };
+}

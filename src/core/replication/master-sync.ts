@@ -1,0 +1,295 @@
+/** The master's synchronous set: what the user wishes, what is alive, which step comes next. */
+
+import { streamsFrom } from '../detection/suspicion.js';
+import { isSameName, parseStandbyNames } from '../formats/standby-names.js';
+import { isReplaced } from '../history/same-voter.js';
+import { heldVoters, majorityOf } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { due, isIdle, note, send, type Turn } from '../links/turn.js';
+import type { Answer } from '../model/events.js';
+import type { Master, Wish } from '../model/master-state.js';
+import { isInMaintenance } from '../model/plan.js';
+import type { Arrived, Keeper } from '../model/state.js';
+import {
+  failoverTimeMs,
+  holdNames,
+  isOnThisHistory,
+  type Observation,
+  type Registry,
+} from '../model/types.js';
+import { holdAgain, takeAsWish } from './altered-names.js';
+import { mayHaveMissedBranch } from './archive-readers.js';
+import { isOnEarlierTimeline } from './earlier-timeline.js';
+import { flushedBy, namesStreaming } from './established.js';
+import { alteredNames, tendForeignNames } from './foreign-names.js';
+import { canLeave, isVoter } from './membership.js';
+import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
+import {
+  describeSync,
+  desiredSync,
+  isSameWish,
+  namesForRow,
+  namesNobody,
+  nextSyncStep,
+  noWish,
+  resolveWish,
+  syncRowOf,
+} from './sync-plan.js';
+
+/** How often the server's files are read for a changed wish; a hint reads them at once. */
+const wishEveryMs = 5000;
+
+/** What a master last saw when there was nothing to change: while it sees the same, there is nothing. */
+const atRest = new WeakMap<
+  Master,
+  { readonly obs: Observation; readonly registry: Registry; readonly wish: Wish }
+>();
+
+export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
+  const own = ownLink(k);
+  const { registry } = k;
+  if (registry === null || holdAgain(k, turn, m, obs, registry)) return;
+  if (m.wishText === null || due(k, turn, m.wishAt + wishEveryMs)) {
+    if (m.change === null && send(k, turn, own, { kind: 'read-wish' })) m.wishAt = k.now;
+  }
+  // A change under way ends first, and so does a hold that it left.
+  const wish = wishOf(k, turn, m, registry) ?? (m.change === null && obs.names !== holdNames ? null : noWish);
+  if (wish === null) return tendForeignNames(k, turn, m, obs);
+  m.wishedMembers = wish.members;
+  if (m.change !== null) return walkSyncChange(k, turn, m, wish);
+  noteAsync(k, turn, m, registry);
+  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(own)) return;
+  const managed = isManaged(registry) || m.appliedNames !== null;
+  // The hold of a first change that was abandoned: where nothing was managed yet, the user's own names come back.
+  const isLeftOver = !managed && obs.names === holdNames;
+  if (isLeftOver && send(k, turn, own, { kind: 'set-names', names: alteredNames(m) })) {
+    own.obsAt = Number.NEGATIVE_INFINITY;
+    return;
+  }
+  if (managed && restoreNames(k, turn, m, obs, registry, wish)) return;
+  const lost = (name: string) =>
+    k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
+    isTakenDown(k, registry, obs, name) ||
+    (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
+  const anyLost = registry.syncMembers.some(lost);
+  const before = atRest.get(m);
+  if (!anyLost && before?.obs === obs && before.registry === registry && before.wish === wish) return;
+  const desired = desiredSync(syncRowOf(registry), wish, {
+    streams: (name) =>
+      mayJoin(k, m, registry, name) &&
+      namesStreaming(k).has(name) &&
+      streams(obs, name) &&
+      !lost(name) &&
+      !mayHaveMissedBranch(k, name) &&
+      (!isOnEarlierTimeline(k, name) || flushedBy(k, m.establishedLsn).has(name)) &&
+      !deniesStream(k, turn, name),
+    lost,
+    registered: (name) => registry.nodes.some((node) => node.name === name),
+  });
+  if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, obs, wish)) return;
+  if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
+    return;
+  const step = nextSyncStep(syncRowOf(registry), desired);
+  if (step === null && !anyLost) atRest.set(m, { obs, registry, wish });
+  if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
+  startSyncChange(k, turn, m, step);
+  walkSyncChange(k, turn, m, wish);
+}
+
+/** By its people, who said so before: commits need not wait T for it, nor an election for the end of that work. */
+function isTakenDown(k: Keeper, registry: Registry, obs: Observation, name: string): boolean {
+  if (!isInMaintenance(registry, name) || linkOf(k, name)?.session === 'open') return false;
+  return !obs.replication.some((row) => isSameName(row.name, name));
+}
+
+/**
+ * While a cluster is being registered the user's own setting stays as it is: for T, and as long as a wished standby streams that is registered
+ * and has no vote yet. Afterwards what is missing is missing, and commits must not wait for it for ever.
+ */
+function isSettingUp(k: Keeper, turn: Turn, m: Master, obs: Observation, wish: Wish): boolean {
+  if (!due(k, turn, m.since + failoverTimeMs(k.settings))) return true;
+  const parsed = parseStandbyNames(wish.text);
+  const names = parsed.kind === 'parsed' ? parsed.value.names : [];
+  return obs.replication.some(
+    (row) =>
+      names.some((name) => isSameName(name, row.name)) &&
+      !isVoter(k, row.name) &&
+      voterNamed(k, row.name) !== undefined,
+  );
+}
+
+/**
+ * Who is no voter yet cannot be held in an election, which would wait for it in vain. And one that has left R to be replaced stays out: each row
+ * that let it in again would be missing on the witnesses for a moment, and without them it cannot leave the voters.
+ */
+function mayJoin(k: Keeper, m: Master, registry: Registry, name: string): boolean {
+  const voter = votersOf(k).find((one) => one.name === name);
+  if (voter === undefined || !isReplaced(registry, name)) return voter !== undefined;
+  // Where the others are no majority that votes and gets what is written it cannot leave, maybe for long: else commits would not wait for a
+  // standby that is there.
+  const others = votersOf(k).filter((one) => one !== voter);
+  const flushed = flushedBy(k, m.establishedLsn);
+  const held = heldVoters(k).filter((one) => one !== voter);
+  const getRows = held.filter((one) => one.kind === 'witness' || flushed.has(one.name));
+  return getRows.length < majorityOf(others, 'strict');
+}
+
+/**
+ * The server that is to be replaced streams, and nobody else by its name. Where it cannot leave the voters yet it stays in R as well:
+ * else commits would not wait for a standby that is there.
+ */
+function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
+  const link = linkOf(k, name);
+  const self = voterNamed(k, k.settings.name);
+  if (link?.session !== 'open' || link.obs === null || self === undefined) return false;
+  return streamsFrom(link.obs, self) && obs.replication.filter((row) => row.name === name).length === 1;
+}
+
+/** Streams and is close enough that waiting for it under hold is short. */
+function streams(obs: Observation, name: string): boolean {
+  const near = 16n * 1024n * 1024n;
+  return obs.replication.some(
+    (row) =>
+      row.name === name &&
+      isOnThisHistory(row) &&
+      row.flushLsn !== null &&
+      obs.received - row.flushLsn < near,
+  );
+}
+
+/**
+ * A server that came back shows no WAL receiver, while the connection that it had before is still listed here. Until that ends it would
+ * become a member, and whoever is elected next would have to wait for it.
+ */
+function deniesStream(k: Keeper, turn: Turn, name: string): boolean {
+  const link = linkOf(k, name);
+  if (link?.session !== 'open') return false;
+  if (seenSince(link, link.openedAt) && link.obs?.walReceiver !== null) return false;
+  observe(k, turn, link, 250);
+  return true;
+}
+
+/** Names other than the row's: ours come back after an interrupted change; a user's ALTER SYSTEM is a new wish. */
+function restoreNames(
+  k: Keeper,
+  turn: Turn,
+  m: Master,
+  obs: Observation,
+  registry: Registry,
+  wish: Wish,
+): boolean {
+  const expected = namesForRow(registry, wish.method);
+  if (obs.names === expected && !k.namesInDoubt) {
+    // Off: what people set from now on is theirs, as where sync never was on.
+    m.appliedNames = isManaged(registry) ? expected : null;
+    return false;
+  }
+  takeAsWish(k, turn, m, obs);
+  m.appliedNames = expected;
+  const sent = send(k, turn, ownLink(k), { kind: 'set-names', names: expected });
+  if (sent) ownLink(k).obsAt = Number.NEGATIVE_INFINITY;
+  return sent;
+}
+
+/** Has a worker the say over the names? Else they are the user's own. */
+function isManaged(registry: Registry | null): boolean {
+  return registry !== null && (registry.syncWished > 0 || registry.syncMembers.length > 0);
+}
+
+/** Asked for in every step, changed hardly ever. */
+function resolved(k: Keeper, m: Master, text: string, registry: Registry): ReturnType<typeof resolveWish> {
+  const { nodes } = registry;
+  if (m.resolved?.text !== text || m.resolved.nodes !== nodes)
+    m.resolved = { text, nodes, wish: resolveWish(text, k.settings.name, m.oldMaster, nodes) };
+  return m.resolved.wish;
+}
+
+/**
+ * The wish resolved for this master. Null while it is not known, and where it names no node and none was in force (foreign-names.ts).
+ */
+function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | null {
+  if (m.wishText === null) return null;
+  const wish = resolved(k, m, m.wishText, registry);
+  if (wish.kind === 'wish' && !namesNobody(wish)) return wish;
+  const kept = resolveWish(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);
+  const isKept = kept.kind === 'wish' && kept.members.length > 0;
+  // Whom the names in force meant was removed: nobody is left, and everybody may lead.
+  if (wish.kind === 'wish' && isManaged(registry) && !isKept) return { ...noWish, text: wish.text };
+  if (m.refusedWish !== m.wishText) {
+    m.refusedWish = m.wishText;
+    const why = wish.kind === 'refused' ? wish.why : 'it names no registered node';
+    if (isKept || wish.kind === 'refused')
+      note(k, turn, 'sync-wish-refused', { wish: m.wishText, why, kept: registry.syncWish });
+    else note(k, turn, 'sync-wish-unknown', { wish: m.wishText });
+  }
+  return isKept ? kept : null;
+}
+
+/** Told when it is so: a row on no majority lets no commit through. */
+function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
+  if (m.establishedVersion !== registry.version) return;
+  const isAsync = registry.syncWished > 0 && registry.syncNeeded === 0 && registry.syncMembers.length > 0;
+  if (isAsync === m.async) return;
+  m.async = isAsync;
+  if (registry.syncWished === 0) return;
+  if (isAsync) note(k, turn, 'went-async', { wished: registry.syncWished, alive: 0 });
+  else note(k, turn, 'back-to-sync', { to: describeSync(syncRowOf(registry)) });
+  const { name } = k.settings;
+  const event = isAsync ? 'async' : 'sync';
+  turn.effects.push({
+    kind: 'run-hook',
+    hook: 'async',
+    event,
+    oldMaster: null,
+    newMaster: name,
+    epoch: registry.epoch,
+  });
+}
+
+export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): void {
+  if (arrived.voter !== k.settings.name) return;
+  const { answer } = arrived;
+  if (answer.kind === 'wish') m.filesWork = answer.readable;
+  if (answer.kind === 'wish' && (answer.readable || m.wishText === null)) ingestWish(k, turn, m, answer);
+  if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {
+    const { names } = arrived.command;
+    if (names !== null && names !== holdNames) m.appliedNames = names;
+  }
+  if (arrived.command.kind === 'set-names' && answer.kind !== 'busy') k.safeNames = arrived.command.names;
+  const before = m.change;
+  ingestSyncChange(k, turn, m, arrived);
+  // What was seen before the change says nothing any more.
+  if (before !== null && m.change === null) observe(k, turn, ownLink(k), 0);
+}
+
+/** Sync is off, and other names are in effect than the files have, none of them ours: an ALTER SYSTEM of the user. */
+function isAltered({ registry }: Keeper, m: Master, file: string | null, effective: string): boolean {
+  if (registry === null || isManaged(registry)) return false;
+  if (m.appliedNames !== null || m.change !== null) return false;
+  // Those of the files: after a RESET of the user, or a promotion. Only empty ones leave a wish that the registry remembers.
+  if (effective === (file ?? ''))
+    return (effective !== '' || registry.syncWish === '') && m.wishText !== effective;
+  return effective !== '' && !effective.includes(holdNames);
+}
+
+/** The server's own files win; where they are silent, the registry remembers. First adoption takes what is in effect. */
+function ingestWish(k: Keeper, turn: Turn, m: Master, answer: Extract<Answer, { kind: 'wish' }>): void {
+  const { file, effective } = answer;
+  const known = k.registry?.syncWish ?? '';
+  const first = m.fileWish === undefined;
+  const changed = !first && m.fileWish !== file;
+  // Files with a mistake say nothing: when it is mended they are read for the first time.
+  m.fileWish = answer.readable ? file : undefined;
+  const altered = !first && !changed && isAltered(k, m, file, effective);
+  if (!first && !changed && !altered) return;
+  const adopted = effective.includes(holdNames) ? '' : effective;
+  const fromFile = file !== null && file.trim() !== '' ? file : null;
+  const isKnown = fromFile !== null && isSameWish(fromFile, known, k.settings.name);
+  const remembered = fromFile !== null && !isKnown ? fromFile : known !== '' ? known : adopted;
+  const text = changed ? (file ?? '') : altered ? effective : remembered;
+  if (text === m.wishText) return;
+  m.wishText = text;
+  // Written while this node was master: it means whom it names.
+  if (changed) m.oldMaster = null;
+  if (text !== known) note(k, turn, 'sync-wish', { wish: text });
+}

@@ -1,0 +1,177 @@
+/**
+ * Whom a switchover goes to: the request is judged by looks that are younger than it, and the best of the able nodes is taken where
+ * it names nobody. What is then done is switchover.ts.
+ */
+
+import { mayBeOf } from '../formats/worker-names.js';
+import { heldVoters, isVoteGood } from '../lease/lease.js';
+import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { due, send, type Turn, wake } from '../links/turn.js';
+import type { Handover, Master } from '../model/master-state.js';
+import { pauseOf, priorityOf } from '../model/plan.js';
+import type { Keeper } from '../model/state.js';
+import { compareRegistry, type Observation, type OpenRequest, type Registry } from '../model/types.js';
+import { type SwitchoverFacts, streamOf, switchoverProblem } from './switchover-checks.js';
+
+/** Votes are tried for every half a second at most. */
+const voteSlackMs = 1000;
+const lookAgainMs = 100;
+/** A WAL receiver that ended (to use its slot, for one) is started anew within wal_retrieve_retry_interval, 5 s by default. */
+const streamPatienceMs = 6000;
+/** Replay that takes longer is helped. */
+const resumeAfterMs = 300;
+
+export type Verdict =
+  | { readonly kind: 'wait' }
+  | { readonly kind: 'refused'; readonly why: string }
+  | { readonly kind: 'target'; readonly target: string };
+
+/** `since`: when the request was taken up; `late`: what is not known by now does not count. */
+export function judgeRequest(
+  k: Keeper,
+  turn: Turn,
+  m: Master,
+  request: OpenRequest,
+  registry: Registry,
+  obs: Observation,
+  since: number,
+  late: boolean,
+): Verdict {
+  if (!m.filesWork)
+    return refused(
+      `the configuration files of ${k.settings.name} have a mistake, and it could not come back; pgkeeper check names the line`,
+    );
+  const settled = isAtRest(m, registry);
+  if (!settled && !late) return { kind: 'wait' };
+  const nodes = registry.nodes.filter(({ kind, name }) => kind === 'node' && name !== k.settings.name);
+  const asked = request.target === null ? nodes : nodes.filter(({ name }) => name === request.target);
+  const names = asked.map(({ name }) => name);
+  if (!looked(k, turn, since, names) && !late) return { kind: 'wait' };
+  const judged = names.map((name) => ({ name, problem: problemOf(k, registry, obs, name) }));
+  const able = judged.filter(({ problem }) => problem === null).map(({ name }) => name);
+  const target = best(k, registry, able);
+  if (target === null && !late && isVoteOnItsWay(k, turn)) return { kind: 'wait' };
+  // Degraded: a standby that streams again ends that within seconds.
+  const isDegraded = registry.syncWished > 0 && registry.syncNeeded === 0;
+  if (target === null && !late && isDegraded && names.some((name) => streamOf(obs, name) !== undefined))
+    return { kind: 'wait' };
+  if (target === null && !late && isStreamOnItsWay(k, turn, obs, names, since)) return { kind: 'wait' };
+  if (!settled) return refused('another change of the registry does not end');
+  if (pauseOf(registry) !== null && request.target === null)
+    return refused('the cluster is paused, so no target is chosen by itself');
+  if (target !== null) return { kind: 'target', target };
+  if (asked.length === 0) return refused(`${request.target} is not registered`);
+  return refused(judged.map(({ problem }) => problem).join('; '));
+}
+
+function refused(why: string): Verdict {
+  return { kind: 'refused', why };
+}
+
+/** Nothing is being changed, and a majority has the last change. */
+export function isAtRest(m: Master, registry: Registry): boolean {
+  return m.change === null && m.pending === null && m.establishedVersion === registry.version;
+}
+
+/** A server that answers and has just started gives its vote once it is lease_ttl old: that is worth the wait. */
+function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
+  const young = votersOf(k).some(({ name }) => {
+    const link = linkOf(k, name);
+    if (link?.session !== 'open' || link.vote !== null || !link.obs) return false;
+    return link.obs.birthAgeMs + (k.now - link.obsAt) < k.settings.leaseTtlMs + voteSlackMs;
+  });
+  if (young) wake(k, turn, k.now + lookAgainMs);
+  return young;
+}
+
+/** A standby that answers and does not stream may be between two WAL receivers: the master looks again for a while. */
+function isStreamOnItsWay(
+  k: Keeper,
+  turn: Turn,
+  obs: Observation,
+  names: readonly string[],
+  since: number,
+): boolean {
+  const standbys = names.filter((name) => {
+    const link = linkOf(k, name);
+    return link?.session === 'open' && link.obs?.inRecovery === true && !link.obs.fenced;
+  });
+  if (standbys.every((name) => streamOf(obs, name) !== undefined) || due(k, turn, since + streamPatienceMs))
+    return false;
+  for (const link of [ownLink(k), ...standbys.map((name) => linkOf(k, name))])
+    if (link !== undefined) observe(k, turn, link, lookAgainMs);
+  return true;
+}
+
+/** Judged by looks at the targets that are younger than `since`. */
+export function looked(k: Keeper, turn: Turn, since: number, names: readonly string[]): boolean {
+  let all = true;
+  for (const name of names) {
+    const link = linkOf(k, name);
+    if (link === undefined || link.session !== 'open' || seenSince(link, since)) continue;
+    observe(k, turn, link, 0);
+    all = false;
+  }
+  return all;
+}
+
+export function problemOf(k: Keeper, registry: Registry, obs: Observation, target: string): string | null {
+  return switchoverProblem(factsOf(k, registry, obs, target));
+}
+
+function factsOf(k: Keeper, registry: Registry, obs: Observation, target: string): SwitchoverFacts {
+  const link = linkOf(k, target);
+  return {
+    registry,
+    target,
+    master: obs,
+    standby: link?.session === 'open' ? link.obs : null,
+    workerSeen: obs.workers.some(({ name }) => mayBeOf(name, target)),
+    held: new Set(heldVoters(k).map(({ name }) => name)),
+    quorum: k.settings.quorum,
+  };
+}
+
+/** Members of R first (they have every commit already), then priority, then seqno. */
+function best(k: Keeper, registry: Registry, names: readonly string[]): string | null {
+  const rankOf = (name: string) => ({
+    inSet: registry.syncMembers.includes(name) ? 1 : 0,
+    priority: priorityOf(registry, name, linkOf(k, name)?.obs?.priority ?? 0),
+    seqno: registry.nodes.find((node) => node.name === name)?.seqno ?? 0,
+  });
+  const sorted = [...names].sort((a, b) => {
+    const [one, two] = [rankOf(a), rankOf(b)];
+    return two.inSet - one.inSet || two.priority - one.priority || one.seqno - two.seqno;
+  });
+  return sorted[0] ?? null;
+}
+
+/**
+ * Those without whom nobody can take over at once, and who have not replayed the row that says who: the target stands by what it has replayed, and
+ * a member of R follows it only when it is through with what it has.
+ */
+export function whoIsLate(k: Keeper, since: number, registry: Registry, target: string): readonly string[] {
+  const shows = (name: string) => {
+    const link = linkOf(k, name);
+    if (link === undefined || !seenSince(link, since) || !link.obs?.registry) return false;
+    return compareRegistry(link.obs.registry, registry) >= 0;
+  };
+  const without = registry.syncMembers.filter((name) => name !== target && !shows(name));
+  const mayLack = Math.max(0, registry.syncNeeded - 1);
+  return [...(shows(target) ? [] : [target]), ...(without.length > mayLack ? without : [])];
+}
+
+/**
+ * Looks at them until they have it. As an election does it ends queries that hold up the replay there, a pause as well: clients wait for
+ * this. The help goes first, since a session that looks all the time has no room for it.
+ */
+export function hurry(k: Keeper, turn: Turn, h: Handover, names: readonly string[]): void {
+  const isSlow = due(k, turn, h.since + resumeAfterMs);
+  for (const name of names) {
+    const link = linkOf(k, name);
+    if (link === undefined) continue;
+    if (isSlow && !h.helped.has(name) && isVoteGood(k, link)) {
+      if (send(k, turn, link, { kind: 'resume-replay' })) h.helped.add(name);
+    } else observe(k, turn, link, 20);
+  }
+}

@@ -1,0 +1,86 @@
+/** Where PostgreSQL's server programs are on this machine: in the folder given, or the system's. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { ownerOfServers } from '../testbed/owned-folder.js';
+
+export interface PostgresInstallation {
+  readonly binDirectory: string;
+  readonly major: number;
+  /** As `postgres --version` says it. */
+  readonly version: string;
+}
+
+export const oldestMajor = 14;
+export const newestMajor = 18;
+
+/** What is in that folder, or why it is of no use. */
+export function installationIn(binDirectory: string): PostgresInstallation | string {
+  for (const program of ['postgres', 'initdb', 'pg_ctl']) {
+    if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
+  }
+  const text = execFileSync(join(binDirectory, 'postgres'), ['--version'], { encoding: 'utf8' });
+  const version = /\)\s+(\S+)/.exec(text)?.[1] ?? '';
+  const major = Number.parseInt(version, 10);
+  if (!(major >= oldestMajor && major <= newestMajor))
+    return `${binDirectory} holds PostgreSQL ${version}; ${oldestMajor} to ${newestMajor} are supported`;
+  return { binDirectory, major, version };
+}
+
+function systemFolders(): readonly string[] {
+  const debian = '/usr/lib/postgresql';
+  const versions = existsSync(debian) ? readdirSync(debian).sort((a, b) => Number(b) - Number(a)) : [];
+  const inPath = (process.env['PATH'] ?? '').split(':').filter((folder) => folder !== '');
+  const redHat = existsSync('/usr')
+    ? readdirSync('/usr')
+        .filter((name) => /^pgsql-\d+$/.test(name))
+        .sort()
+        .reverse()
+    : [];
+  return [
+    ...versions.map((version) => join(debian, version, 'bin')),
+    ...redHat.map((name) => join('/usr', name, 'bin')),
+    '/usr/local/pgsql/bin',
+    '/opt/homebrew/bin',
+    ...inPath,
+  ];
+}
+
+/** Those of packages first, the newest of them before the others, then what PATH leads to. */
+export function systemInstallations(): readonly PostgresInstallation[] {
+  return [...new Set(systemFolders())].flatMap((folder) => {
+    if (!existsSync(join(folder, 'initdb'))) return [];
+    const found = installationIn(folder);
+    return typeof found === 'string' ? [] : [found];
+  });
+}
+
+/** Root has PostgreSQL run by another user, who may not enter a clone in /root: why these programs are of no use then, else null. */
+export function whyOutOfReach(binDirectory: string): string | null {
+  const owner = ownerOfServers();
+  if (owner === null) return null;
+  const { name, uid, gid } = owner;
+  const { status } = spawnSync(join(binDirectory, 'postgres'), ['--version'], { uid, gid, cwd: '/' });
+  if (status === 0) return null;
+  return (
+    `the user "${name}", who is to run PostgreSQL since root may not, cannot run the programs in ${binDirectory}: ` +
+    "install the system's PostgreSQL (Debian: apt-get install postgresql), move this folder to where everybody may enter, such as /opt, or do not run this as root"
+  );
+}
+
+/** Throws a text for the operator when there is none, or the folder given is of no use. */
+export function findPostgres(given: string | null): PostgresInstallation {
+  const found = given === null ? firstInstallation() : installationIn(given);
+  if (typeof found === 'string') throw new Error(found);
+  const problem = whyOutOfReach(found.binDirectory);
+  if (problem !== null) throw new Error(problem);
+  return found;
+}
+
+function firstInstallation(): PostgresInstallation | string {
+  return (
+    systemInstallations()[0] ??
+    `no PostgreSQL ${oldestMajor} to ${newestMajor} found: install one (Debian: apt-get install postgresql), ` +
+      'or give the folder of its initdb with --bin'
+  );
+}
