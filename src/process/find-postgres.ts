@@ -2,7 +2,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { ownerOfServers } from '../testbed/owned-folder.js';
+import { ownerOfServers } from './default-owner.js';
 
 export interface PostgresInstallation {
   readonly binDirectory: string;

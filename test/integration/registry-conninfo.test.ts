@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from 'fast-check';
-import type { Finding } from '../../src/cli/commands/check/finding.js';
+import type { Finding } from '../../src/cli/cluster/finding.js';
 import { registeredConninfoProblem } from '../../src/core/formats/conninfo-rules.js';
 import { pollThrough } from '../../src/postgres/probe.js';
 import { until } from '../../src/testbed/until.js';

@@ -1,8 +1,8 @@
 /** Asks `explain` and `check` on a real cluster, follows their advice, and sets up what they have to find. */
 import assert from 'node:assert/strict';
 import type pg from 'pg';
+import type { Finding } from '../../src/cli/cluster/finding.js';
 import type { Forecast } from '../../src/cli/cluster/forecast.js';
-import type { Finding } from '../../src/cli/commands/check/finding.js';
 import { keeperRole, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from './command-line.js';

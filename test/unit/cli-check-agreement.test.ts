@@ -1,9 +1,9 @@
 /** What `check` says of settings that every node must have alike. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Finding } from '../../src/cli/cluster/finding.js';
 import { forecastOf } from '../../src/cli/cluster/forecast.js';
 import { findingsOfAgreement, ownWorkerFindings } from '../../src/cli/commands/check/agreement.js';
-import type { Finding } from '../../src/cli/commands/check/finding.js';
 import { nameThatShows, type ShownSettings, shownSettingsOf } from '../../src/postgres/worker-settings.js';
 import { judge } from '../../src/settings/check.js';
 import { mergeEntries } from '../../src/settings/sources.js';

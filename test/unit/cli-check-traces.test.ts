@@ -1,8 +1,8 @@
 /** What `check` says where the workers cannot be told apart on the voters, a standby may be counted twice, or commits cannot be held. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Finding } from '../../src/cli/cluster/finding.js';
 import { commitFindings } from '../../src/cli/commands/check/commits.js';
-import type { Finding } from '../../src/cli/commands/check/finding.js';
 import { slotFindings } from '../../src/cli/commands/check/slots.js';
 import { traceFindings } from '../../src/cli/commands/check/traces.js';
 import { clusterOf, factsOfServer, goodSettings, voterOf } from '../support/cluster-looks.js';

@@ -1,9 +1,9 @@
 /** What `check` concludes from the facts of a server and of a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { about, type Finding } from '../../src/cli/cluster/finding.js';
 import { findingsOfCluster } from '../../src/cli/commands/check/cluster.js';
 import type { Reach, ServerContext, ServerFacts } from '../../src/cli/commands/check/facts.js';
-import { about, type Finding } from '../../src/cli/commands/check/finding.js';
 import { forecastFindings } from '../../src/cli/commands/check/forecast.js';
 import { reportLines, settingRows } from '../../src/cli/commands/check/report.js';
 import { findingsOfServer } from '../../src/cli/commands/check/server.js';

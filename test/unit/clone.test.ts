@@ -9,7 +9,7 @@ import { untilStreaming } from '../../src/cli/commands/clone/streaming.js';
 import { claimTarget, cloneTarget } from '../../src/cli/commands/clone/target.js';
 import { Refusals } from '../../src/cli/terminal/refusals.js';
 import { markUnfinished } from '../../src/process/copy/unfinished-data.js';
-import { ownerOfServers } from '../../src/testbed/owned-folder.js';
+import { ownerOfServers } from '../../src/process/default-owner.js';
 import { giveAway } from '../support/owned-files.js';
 
 test('a standby is waited for as long as it gets on, and no longer', async () => {

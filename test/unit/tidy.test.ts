@@ -44,13 +44,22 @@ test('files are named in kebab-case and begin by saying what lives there', () =>
 /** Folder of src -> folders it may import from; '.' stands for the files right in src. */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   core: ['core'],
-  '.': ['.', 'core'],
-  settings: ['settings', 'core', 'postgres', 'process', '.'],
-  postgres: ['postgres', 'core', '.'],
-  process: ['process', 'postgres', 'core', '.'],
-  worker: ['worker', 'core', '.'],
-  testbed: ['testbed', 'process', 'postgres', 'core', '.'],
-  cli: ['cli', 'testbed', 'worker', 'process', 'postgres', 'settings', 'core', '.'],
+  text: ['text', 'core'],
+  '.': ['.', 'text', 'core'],
+  worker: ['worker', '.', 'text', 'core'],
+  postgres: ['postgres', '.', 'text', 'core'],
+  process: ['process', 'postgres', '.', 'text', 'core'],
+  settings: ['settings', 'process', 'postgres', '.', 'text', 'core'],
+  testbed: ['testbed', 'process', 'postgres', '.', 'text', 'core'],
+  cli: ['cli', 'testbed', 'settings', 'process', 'postgres', 'worker', '.', 'text', 'core'],
+};
+
+/** Inside these folders, a layer imports only from itself and from those before it; '.' stands for the loose files. */
+const layers: Readonly<Record<string, readonly string[]>> = {
+  core: 'formats model history links lease detection replication switchover own-server election roles .'.split(
+    ' ',
+  ),
+  cli: 'terminal connection cluster commands daemon .'.split(' '),
 };
 
 function folderOf(path: string): string {
@@ -65,6 +74,28 @@ test('imports go in one direction only', () => {
     for (const imported of imports)
       assert.ok(allowed.includes(folderOf(imported.path)), `${path} imports ${imported.path}`);
   }
+});
+
+test('the layers of the core and of the command line import downwards only', () => {
+  for (const { path, imports } of source) {
+    const order = layers[folderOf(path)];
+    if (order === undefined) continue;
+    const layerOf = (file: string) => order.indexOf(folderOf(file.replace('src/', '')));
+    assert.ok(layerOf(path) >= 0, `${path}: a folder that is no layer`);
+    for (const imported of imports.filter((one) => folderOf(one.path) === folderOf(path)))
+      assert.ok(layerOf(imported.path) <= layerOf(path), `${path} imports ${imported.path}`);
+  }
+});
+
+test('only the demo uses the testbed', () => {
+  const users = source.filter(
+    ({ path, imports }) =>
+      folderOf(path) !== 'testbed' && imports.some((one) => folderOf(one.path) === 'testbed'),
+  );
+  assert.deepEqual(
+    users.map(({ path }) => path),
+    ['src/cli/commands/demo.ts'],
+  );
 });
 
 test('no two files need each other to run', () => {

@@ -2,9 +2,9 @@
 import { isForeign } from '../../core/history/foreign-server.js';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
-import { diskFindings } from '../commands/check/disk.js';
 import { answered, type ClusterLook, holdsCommits, strangerText, syncOf } from './cluster-poll.js';
 import type { NodeStatus } from './cluster-status.js';
+import { diskFindings } from './disk-findings.js';
 import { neverPromoted } from './never-promoted.js';
 import { twoNodesText } from './quorum.js';
 import { tooFewSync } from './sync-set.js';

@@ -1,11 +1,11 @@
 /** `pgkeeper explain`: who would be promoted now, why, why not the others, what blocks it, how long writes would be out. */
 
+import type { Finding } from '../cluster/finding.js';
 import { type Forecast, forecastOf, outageLines } from '../cluster/forecast.js';
 import { lookFromAnywhere, sayNotes } from '../cluster/server-down.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, wrapped } from '../terminal/output.js';
-import type { Finding } from './check/finding.js';
 import { followingFindings } from './check/following.js';
 
 export interface ExplainOptions extends ConnectionOptions {

@@ -15,6 +15,7 @@ import {
   workerStateOf,
 } from '../cluster/cluster-poll.js';
 import type { ClusterStatus, NodeStatus } from '../cluster/cluster-status.js';
+import { diskTroubleOf } from '../cluster/disk-findings.js';
 import { quorumOf } from '../cluster/quorum.js';
 import { lookFromAnywhere, sayNotes } from '../cluster/server-down.js';
 import type { Answered } from '../cluster/server-poll.js';
@@ -24,7 +25,6 @@ import { type ConnectionOptions, conninfoOf } from '../connection/connection-opt
 import { failureText } from '../connection/failure-text.js';
 import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { formatBytes, print, printJson, say, tableLines } from '../terminal/output.js';
-import { diskTroubleOf } from './check/disk.js';
 
 export interface StatusOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -2,7 +2,7 @@
 
 import { isPointedAt } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
-import { heldVoters, releaseVotes } from '../lease/lease.js';
+import { meetsSync, releaseVotes } from '../lease/lease.js';
 import { linkOf, ownLink, seenSince } from '../links/links.js';
 import { due, note, send, type Turn, wake } from '../links/turn.js';
 import type { Election, ElectionPhase } from '../model/election-state.js';
@@ -120,12 +120,6 @@ function forgetEpoch(e: Election): void {
 /** A hold that was found may be out of the files: the worker before died between ALTER SYSTEM and the reload, and the next reload would end it. */
 export function isUnderHold(k: Keeper, e: Election): boolean {
   return e.holdWritten && ownLink(k).obs?.names === holdNames;
-}
-
-/** The row that ended sync may be on no majority: then the names of before are in force, and somebody may have been elected by them. */
-export function meetsSync(k: Keeper): boolean {
-  const rows = heldVoters(k).map(({ name }) => linkOf(k, name)?.obs?.registry);
-  return [k.registry, ...rows].some((row) => (row?.syncWished ?? 0) > 0);
 }
 
 /** A claim that did not succeed at once, or follows a lapse: until it succeeds this server acknowledges nothing. */

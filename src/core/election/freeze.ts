@@ -15,7 +15,7 @@ import {
   logEndOf,
   restriction,
 } from '../history/ranking.js';
-import { heldVoters, isForced, neededVotes } from '../lease/lease.js';
+import { heldVoters, isForced, meetsSync, neededVotes } from '../lease/lease.js';
 import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
@@ -36,7 +36,6 @@ import {
   formerMasterIsHere,
   holdMeanwhile,
   isFresh,
-  meetsSync,
 } from './election-round.js';
 import { freezeOne } from './freeze-node.js';
 import { won } from './new-master.js';

@@ -7,6 +7,7 @@ import { streamsFrom } from '../detection/suspicion.js';
 import type { Lsn } from '../formats/lsn.js';
 import { mustBeRemade } from '../history/ranking.js';
 import { canSpare, heldVoters, letLeave, tryVotes } from '../lease/lease.js';
+import { outvotedBy } from '../lease/outvoted.js';
 import { rowInForce, tellWitnesses } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
@@ -26,7 +27,6 @@ import {
   unableBoundMs,
 } from '../replication/established.js';
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../replication/sync-plan.js';
-import { outvotedBy } from '../roles/reconcile-standbys.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { won } from './new-master.js';
 import { stopLostBranches } from './stopping.js';

@@ -13,14 +13,14 @@ import {
 import type { Lsn } from '../formats/lsn.js';
 import { hasOwnWal } from '../history/own-wal.js';
 import { forksBefore, isOtherHistory, isSettled } from '../history/ranking.js';
-import { heldVoters, isNewlyHeld } from '../lease/lease.js';
+import { heldVoters, isNewlyHeld, meetsSync } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince } from '../links/links.js';
 import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
 import type { Observation, Voter } from '../model/types.js';
 import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
-import { abandon, isUnderHold, meetsSync } from './election-round.js';
+import { abandon, isUnderHold } from './election-round.js';
 import { isUnfinishedAhead } from './overtaken.js';
 
 /** Replay that blocks the switch of the stream is helped along after that. */

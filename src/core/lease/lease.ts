@@ -255,3 +255,9 @@ export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
   noticeSent(link, noticeTo);
   return true;
 }
+
+/** The row that ended sync may be on no majority: then the names of before are in force, and somebody may have been elected by them. */
+export function meetsSync(k: Keeper): boolean {
+  const rows = heldVoters(k).map(({ name }) => linkOf(k, name)?.obs?.registry);
+  return [k.registry, ...rows].some((row) => (row?.syncWished ?? 0) > 0);
+}

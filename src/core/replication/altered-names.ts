@@ -1,8 +1,8 @@
 /** Names that people set by ALTER SYSTEM on a master, in the place of ours: a new wish, which comes into force step by step like any other. */
-import { meetsSync } from '../election/election-round.js';
+
 import { isSameName, parseStandbyNames } from '../formats/standby-names.js';
 import { isSettled } from '../history/ranking.js';
-import { heldVoters, neededVotes } from '../lease/lease.js';
+import { heldVoters, meetsSync, neededVotes } from '../lease/lease.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
 import type { Master } from '../model/master-state.js';

@@ -5,12 +5,12 @@
  */
 
 import { heldLinks, neededVotes } from '../lease/lease.js';
+import { isOutvoted } from '../lease/outvoted.js';
 import { observe } from '../links/links.js';
 import { wasHeldAt } from '../links/renewal.js';
 import { send, type Turn } from '../links/turn.js';
 import type { Confirmation } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
-import { isOutvoted } from '../roles/reconcile-standbys.js';
 
 /** To be asked once the row is seen on a majority; renews the votes that have not answered since. */
 export function isConfirmed(k: Keeper, turn: Turn, row: Confirmation): boolean {

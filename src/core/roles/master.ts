@@ -18,6 +18,7 @@ import {
   releaseVotes,
   tryVotes,
 } from '../lease/lease.js';
+import { isLeftOver, isOutvoted, outvotedBy } from '../lease/outvoted.js';
 import { endPause, goesOnPaused, isLeftAlone } from '../lease/pause.js';
 import { tellWitnesses } from '../lease/witness.js';
 import {
@@ -44,7 +45,7 @@ import { decideSync, ingestSync } from '../replication/master-sync.js';
 import { decideMembership, ingestMembership } from '../replication/membership.js';
 import { isStuck } from '../replication/sync-change.js';
 import { decideHandover, ingestHandover } from '../switchover/switchover.js';
-import { isLeftOver, isOutvoted, outvotedBy, tend } from './reconcile-standbys.js';
+import { tend } from './reconcile-standbys.js';
 
 /** How often the master looks at its own server: this is how soon a lost or returned standby is noticed. */
 function ownLookMs(k: Keeper): number {

@@ -14,12 +14,13 @@ import { hasComeToRest, noteNotStopped, stoppedLookMs } from '../election/stoppi
 import { keywordOf } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { isAskedToPromote, isOtherHistory, isSettled, originsToKeep } from '../history/ranking.js';
-import { heldLinks, isNewlyHeld, isVoteGood, neededVotes } from '../lease/lease.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { isVoteGood } from '../lease/lease.js';
+import { isOutvoted } from '../lease/outvoted.js';
+import { observe, ownLink, seenSince, voterNamed } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
 import type { Command } from '../model/effects.js';
 import type { Keeper, Link } from '../model/state.js';
-import { holdNames, type Observation, pollDeadlineMs, type Voter } from '../model/types.js';
+import { holdNames, type Observation, type Voter } from '../model/types.js';
 import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
 
 /** Keeps a node whose vote is held behind this master. One command at a time; the next turn goes on. */
@@ -117,50 +118,6 @@ function change(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   link.obs = null;
   link.obsAt = Number.NEGATIVE_INFINITY;
   return true;
-}
-
-/**
- * A ballot above the present epoch: whoever fought for that epoch is in the majority that elected this master, with votes
- * and rows, so nothing can come of it any more.
- */
-export function isOutvoted(k: Keeper, obs: Observation): boolean {
-  return obs.ballot > (k.registry?.epoch ?? 0);
-}
-
-/**
- * A voter that has such a ballot, by a look since its vote is held: before that nothing is changed there. Of several the one that was seen last:
- * looks that show one ballot to be left over say nothing of an election after them.
- */
-export function outvotedBy(k: Keeper): Link | undefined {
-  let last: Link | undefined;
-  // In every turn of a master: what is hardly ever so is asked first.
-  for (const { name } of votersOf(k)) {
-    const link = linkOf(k, name);
-    if (link === undefined || !showsHigherBallot(k, link) || !isVoteGood(k, link)) continue;
-    if (last === undefined || link.obsDoneAt > last.obsDoneAt) last = link;
-  }
-  return last;
-}
-
-function showsHigherBallot(k: Keeper, link: Link): boolean {
-  return link.obs !== null && isOutvoted(k, link.obs) && !isNewlyHeld(link);
-}
-
-/**
- * Is that ballot left over from an election that came to nothing? Whoever was promoted had it on a majority before. So nobody was, if a
- * majority shows none such by looks since then, on the sessions that hold their votes. Null = not known yet.
- */
-export function isLeftOver(k: Keeper, turn: Turn, fought: Link): boolean | null {
-  const since = fought.obsDoneAt;
-  const others = heldLinks(k).filter((link) => !showsHigherBallot(k, link));
-  const awaited = others.filter((link) => !seenSince(link, since));
-  const without = others.filter(
-    (link) => seenSince(link, since) && link.obs !== null && !isOutvoted(k, link.obs),
-  );
-  if (without.length >= neededVotes(k)) return true;
-  for (const link of awaited) observe(k, turn, link, 0);
-  const isLate = due(k, turn, since + pollDeadlineMs(k.settings));
-  return awaited.length === 0 || isLate ? false : null;
 }
 
 /** Until it is copied afresh a lost branch may stream from nobody: PostgreSQL would not tell its history from this one. */

@@ -38,7 +38,7 @@ export const ballots: readonly Scenario[] = [
     },
     without: {
       rule: 'the ballot that was seen last is judged',
-      replacements: one('core/roles/reconcile-standbys.js', 'link.obsDoneAt > last.obsDoneAt', 'false'),
+      replacements: one('core/lease/outvoted.js', 'link.obsDoneAt > last.obsDoneAt', 'false'),
       shows: /S2/,
     },
   },

@@ -221,7 +221,7 @@ export const switchedOff: readonly Scenario[] = [
     without: {
       rule: 'a claim holds commits where the row of one of its voters wishes sync',
       replacements: [
-        ...one('core/election/election-round.js', '[k.registry, ...rows]', '[k.registry]'),
+        ...one('core/lease/lease.js', '[k.registry, ...rows]', '[k.registry]'),
         ...rivalsByOwnTtl,
       ],
       shows: /what was acknowledged|S3/,

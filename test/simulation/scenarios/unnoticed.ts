@@ -110,11 +110,7 @@ export const unnoticed: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that no majority has says nothing',
-      replacements: one(
-        'core/roles/reconcile-standbys.js',
-        'if (without.length >= neededVotes(k))',
-        'if (false)',
-      ),
+      replacements: one('core/lease/outvoted.js', 'if (without.length >= neededVotes(k))', 'if (false)'),
       shows: /n1 decided server-retired/,
     },
   },

@@ -9,8 +9,8 @@ import { parseConsoles } from '../../../settings/pgbouncer.js';
 import type { SettingName } from '../../../settings/settings.js';
 import { formatDuration } from '../../../text/duration.js';
 import { answered, type ClusterLook, settingsOfNode } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import type { ServerFacts } from './facts.js';
-import { about, type Finding } from './finding.js';
 
 export function findingsOfAgreement(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
   return [

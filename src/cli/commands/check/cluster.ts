@@ -1,11 +1,11 @@
 /** What must fit between the servers of a cluster: order of limits, settings, reachability, votes. Pure: looks and facts in, findings out. */
 import { formatDuration } from '../../../text/duration.js';
 import { answered, type ClusterLook } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { replayObstacles } from '../../cluster/obstacles.js';
 import { failureText } from '../../connection/failure-text.js';
 import { findingsOfAgreement } from './agreement.js';
 import type { Reach, ServerFacts } from './facts.js';
-import { about, type Finding } from './finding.js';
 import { limitFindings } from './limits.js';
 import { findingsOfQuorum } from './quorum.js';
 import { registryFindings } from './registry.js';

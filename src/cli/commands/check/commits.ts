@@ -1,6 +1,7 @@
 /** Settings of one server under which an acknowledged commit can be lost although synchronous replication is wished, or no hold stops one. */
+
+import { type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
-import { type Finding, finding } from './finding.js';
 
 export function commitFindings(facts: ServerFacts): readonly Finding[] {
   const isWished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';

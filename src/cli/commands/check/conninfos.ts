@@ -2,7 +2,7 @@
 import { keywordOf, secretKeywords } from '../../../core/formats/conninfo.js';
 import { registeredConninfoProblem } from '../../../core/formats/conninfo-rules.js';
 import type { Voter } from '../../../core/model/types.js';
-import { about, type Finding } from './finding.js';
+import { about, type Finding } from '../../cluster/finding.js';
 
 /** `readers` are the roles that can read the conninfos in the registry. */
 export function conninfoFindings(voters: readonly Voter[], readers: readonly string[]): readonly Finding[] {

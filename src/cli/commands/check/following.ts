@@ -10,9 +10,9 @@ import type { Observation, Voter } from '../../../core/model/types.js';
 import { ConninfoError, openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { classifyFailure, sqlStateOf } from '../../../postgres/failure.js';
 import { answered, type ClusterLook } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { failureText } from '../../connection/failure-text.js';
 import { openFor } from './facts.js';
-import { about, type Finding } from './finding.js';
 
 export interface Refusal {
   readonly from: string;

@@ -1,9 +1,9 @@
 /** Whether an election now would succeed. Pure. */
 import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { type Forecast, forecastOf } from '../../cluster/forecast.js';
 import { missingCommitsText } from '../../cluster/missing-commits.js';
 import type { Obstacle } from '../../cluster/obstacles.js';
-import { about, type Finding } from './finding.js';
 
 /** Nothing good is promised of a node about which something bad was found before. */
 export function forecastFindings(cluster: ClusterLook, found: readonly Finding[]): readonly Finding[] {

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import type { Registry } from '../../../core/model/types.js';
 import { guardMeeting } from '../../../process/guard/guard-protocol.js';
 import { serverProcesses } from '../../../process/processes.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { howToSee, whyUnseen } from '../../connection/unseen-server.js';
-import { about, type Finding } from './finding.js';
 
 const answerBoundMs = 1000;
 

@@ -2,8 +2,8 @@
 
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { parseInteger } from '../../../text/setting-values.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import type { ServerFacts } from './facts.js';
-import { about, type Finding } from './finding.js';
 
 export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find((one) => !one.inRecovery);

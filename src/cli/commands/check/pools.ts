@@ -3,7 +3,7 @@ import { placeOf } from '../../../core/formats/conninfo.js';
 import { examineConsole } from '../../../postgres/pools.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../../settings/pgbouncer.js';
-import { about, type Finding } from './finding.js';
+import { about, type Finding } from '../../cluster/finding.js';
 
 export interface PoolLook {
   readonly ok: boolean;

@@ -5,9 +5,9 @@ import { pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { compareRegistry } from '../../../core/model/types.js';
 import type { Neighbours } from '../../../postgres/witness.js';
 import { answered, type ClusterLook, workerStateOf } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { mixedQuorum } from '../../cluster/quorum.js';
 import { statusOf } from '../status.js';
-import { about, type Finding } from './finding.js';
 
 export function findingsOfQuorum(cluster: ClusterLook): readonly Finding[] {
   return [

@@ -1,6 +1,6 @@
 /** Does node_info say the same as the row by which the workers decide? It does not after an edit that its trigger did not see or let through. Pure. */
 import type { ClusterLook } from '../../cluster/cluster-poll.js';
-import { about, type Finding } from './finding.js';
+import { about, type Finding } from '../../cluster/finding.js';
 
 const edit = 'SET pg_keeper.edit_node_info = on;';
 

@@ -5,9 +5,9 @@ import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
 import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import type { Finding } from '../../cluster/finding.js';
 import { counted, tableLines, wrapped } from '../../terminal/output.js';
 import { addressText, type ServerFacts } from './facts.js';
-import type { Finding } from './finding.js';
 
 export interface Report {
   readonly settings: LoadedSettings;

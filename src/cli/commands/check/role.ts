@@ -1,6 +1,7 @@
 /** The rights and settings of the role that a server is reached with, and the commands that correct them. Pure. */
+
+import { type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
-import { type Finding, finding } from './finding.js';
 
 /** All of a role without any would fill the screen. */
 const listedRights = 6;

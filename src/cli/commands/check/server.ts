@@ -2,11 +2,11 @@
 
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { judgeSchema } from '../../../postgres/schema-version.js';
+import { type Finding, finding } from '../../cluster/finding.js';
 import { counted } from '../../terminal/output.js';
 import { commitFindings } from './commits.js';
 import type { ServerContext } from './facts.js';
 import { type ServerFacts, settingOf } from './facts.js';
-import { type Finding, finding } from './finding.js';
 import { roleFindings } from './role.js';
 import { connectionFindings, standbyFindings } from './standby.js';
 

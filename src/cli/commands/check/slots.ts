@@ -1,9 +1,9 @@
 /** The keeper's replication slots: what they may cost each server, whether there is room for them, and which are lost. Pure: looks and facts in, findings out. */
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
 import { answered, type ClusterLook, settingsOfNode } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { counted } from '../../terminal/output.js';
 import { type ServerFacts, settingOf } from './facts.js';
-import { about, type Finding } from './finding.js';
 
 export function slotFindings(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');

@@ -1,9 +1,9 @@
 /** Prerequisites of a server as a standby, and of the connections that workers keep to it. Pure: facts in, findings out. */
 
+import { type Finding, finding } from '../../cluster/finding.js';
 import { endApplyDelay } from '../../cluster/obstacles.js';
 import type { ServerContext } from './facts.js';
 import { type ServerFacts, settingOf } from './facts.js';
-import { type Finding, finding } from './finding.js';
 
 export function standbyFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   const found: Finding[] = [];

@@ -3,10 +3,10 @@
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import type { Registry } from '../../../core/model/types.js';
 import { answered, type ClusterLook, syncOf } from '../../cluster/cluster-poll.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { heldCommitsOf } from '../../cluster/held-commits.js';
 import { tooFewSync } from '../../cluster/sync-set.js';
 import { counted } from '../../terminal/output.js';
-import { about, type Finding } from './finding.js';
 
 export function syncFindings(cluster: ClusterLook): readonly Finding[] {
   const { registry } = cluster;

@@ -8,8 +8,8 @@ import { addressOf } from '../../../core/detection/suspicion.js';
 import { shownNameLength } from '../../../core/formats/worker-names.js';
 import type { Voter } from '../../../core/model/types.js';
 import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import { about, type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
-import { about, type Finding, finding } from './finding.js';
 
 export function traceFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = registry.nodes.filter(({ kind }) => kind === 'node');

@@ -7,8 +7,8 @@ import type { Registry } from '../../../core/model/types.js';
 import { readDataDirectory } from '../../../process/data-directory.js';
 import { runProgram } from '../../../process/run-command.js';
 import { textOf } from '../../../process/text-of.js';
+import { about, type Finding } from '../../cluster/finding.js';
 import { shippedFile } from '../../terminal/version.js';
-import { about, type Finding } from './finding.js';
 
 const answerBoundMs = 3000;
 

@@ -1,6 +1,6 @@
 /** Stalled and full disks, as the workers report them. Pure. */
-import { type DiskTrouble, troubleIn } from '../../../postgres/disk-notices.js';
-import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import { type DiskTrouble, troubleIn } from '../../postgres/disk-notices.js';
+import type { ClusterLook } from './cluster-poll.js';
 import { about, type Finding } from './finding.js';
 
 const places: Readonly<Record<DiskTrouble['place'], string>> = {
