@@ -6,7 +6,7 @@
 import { watchVoters } from './detection/polling.js';
 import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
 import { decideElection, ingestElection } from './election/election.js';
-import { forgetForced, ingestWord, outdateLossByHearing } from './election/failover-request.js';
+import { forgetForced, ingestFailoverRequest, outdateLossByHearing } from './election/failover-request.js';
 import { trackLostWal } from './election/lost-wal.js';
 import { isPromisedInVain } from './history/ranking.js';
 import { finishReleases, ingestVote, renewVotes, tellVoters } from './lease/lease.js';
@@ -92,7 +92,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestWalProgress(k, arrived);
     trackLostWal(k);
     ingestReport(k, arrived);
-    ingestWord(k, arrived);
+    ingestFailoverRequest(k, arrived);
     ingestHearing(k, arrived);
     outdateLossByHearing(k, arrived);
     forgetDroppedSchema(k, turn, arrived);

@@ -11,7 +11,7 @@ import { observe, observeWitness } from './look.js';
 import { shortRetryInterval } from './observation.js';
 import { isOperatorsLock, resumeLockClass } from './operator-lock.js';
 import { endPause, writeRequest } from './planned-work.js';
-import { findWal, isWord, readWish, readWord } from './questions.js';
+import { findWal, isFailoverRequest, readFailoverRequest, readWish } from './questions.js';
 import { report, writeFlags, writeSync, writeVoters } from './registry.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { release, renew, tryVote } from './votes.js';
@@ -74,7 +74,7 @@ export async function runCommand(
     case 'read-wish':
       return readWish(session);
     case 'read-word':
-      return readWord(session);
+      return readFailoverRequest(session);
     case 'report':
       return report(session, command.events, command.state);
   }
@@ -179,7 +179,7 @@ async function endSessions(session: SessionContext): Promise<void> {
       and (state is distinct from 'idle' or not pg_is_in_recovery())
       and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = usesysid
         and (me.rolsuper or not theirs.rolsuper))
-      and not exists (select from pg_locks l where l.pid = a.pid and (${isWord} or ${isResume}))`);
+      and not exists (select from pg_locks l where l.pid = a.pid and (${isFailoverRequest} or ${isResume}))`);
 }
 
 async function resumeReplay(session: SessionContext): Promise<Answer> {

@@ -19,14 +19,14 @@ const endSql = `select pg_terminate_backend(a.pid) ${giversSql}
     and (me.rolsuper or not theirs.rolsuper and (pg_has_role(theirs.oid, 'usage') or pg_has_role('pg_signal_backend', 'usage'))))`;
 
 /** Of 2 ms. Whose session was ended is back with its notice after ten at the earliest. */
-const endLooks = 5;
+const endPolls = 5;
 
 /** Has another worker a notice to this one on that server? */
 export async function isUnderNotice(session: SessionContext, heed: Exclude<Heed, 'no'>): Promise<boolean> {
   const keys = wordKeys(session, 'notice', session.ownName);
   if (!(await findsNotice(session, keys))) return false;
   if (heed === 'ask' || (await session.client.query(endSql, keys)).rowCount === 0) return true;
-  for (let look = 0; look < endLooks; look++) {
+  for (let look = 0; look < endPolls; look++) {
     await delay(2);
     if (!(await findsNotice(session, keys))) return false;
   }

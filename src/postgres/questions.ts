@@ -6,12 +6,12 @@ import { configuredStandbyNamesSql } from './file-settings.js';
 import { isOperatorsLock, operatorLock, operatorLockClass } from './operator-lock.js';
 import type { SessionContext } from './session-context.js';
 
-export const isWord = isOperatorsLock(operatorLockClass, 'pgkeeper.failover_here(boolean)');
+export const isFailoverRequest = isOperatorsLock(operatorLockClass, 'pgkeeper.failover_here(boolean)');
 
 /** An operator's session holds this lock as long as it wants to be heeded (pgkeeper.failover on a standby, `pgkeeper failover`). */
-export async function readWord(session: SessionContext): Promise<Answer> {
+export async function readFailoverRequest(session: SessionContext): Promise<Answer> {
   const { rows } = await session.client.query<{ word: number | null }>(
-    `select max(l.objid::bigint)::int as word from pg_locks l where ${isWord}`,
+    `select max(l.objid::bigint)::int as word from pg_locks l where ${isFailoverRequest}`,
   );
   const word = rows[0]?.word ?? null;
   return { kind: 'word', acceptLoss: word === null ? null : word === operatorLock.acceptLoss };

@@ -6,11 +6,11 @@ import type pg from 'pg';
 import { formatLsn, parseLsn } from '../core/formats/lsn.js';
 import { slotPrefix } from '../core/formats/slot-names.js';
 import {
-  type OwnSlotLook,
+  type OwnSlotPoll,
   planSlots,
   type SlotAction,
-  type SlotLook,
   type SlotNode,
+  type SlotPoll,
   takesPart,
 } from '../core/replication/slot-plan.js';
 import { messageOf } from '../text/error-text.js';
@@ -25,7 +25,7 @@ export interface SlotReport {
   readonly failures: readonly string[];
 }
 
-const lookSql = `
+const pollSql = `
 select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
   to_regclass('pgkeeper.node_info') is not null as installed,
   current_setting('primary_slot_name') as streams_by, current_setting('primary_conninfo') as follows,
@@ -39,7 +39,7 @@ select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
     from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams
 from pg_control_checkpoint() c`;
 
-interface LookRow {
+interface PollRow {
   readonly in_recovery: boolean;
   readonly redo: string;
   readonly installed: boolean;
@@ -62,16 +62,16 @@ interface NodeRow {
  * `client`: the upkeep's session on the own server, `toMaster`: a standby's, on the master. Throws when the own server cannot be
  * looked at; then nothing was changed.
  */
-export async function tendSlots(
+export async function reconcileSlots(
   client: pg.Client,
   toMaster: KeptSession,
   node: SlotNode,
   deadlineMs: number,
 ): Promise<SlotReport> {
-  const row = await lookRow(client, deadlineMs);
+  const row = await pollRow(client, deadlineMs);
   const nodes = row.installed ? await registeredNodes(client, deadlineMs) : [];
-  const own: OwnSlotLook = {
-    ...slotLookOf(row),
+  const own: OwnSlotPoll = {
+    ...slotPollOf(row),
     nodes: nodes.map(({ name }) => name),
     master: nodes.find(({ is_master }) => is_master)?.name ?? null,
     redo: parseLsn(row.redo),
@@ -80,7 +80,7 @@ export async function tendSlots(
   };
   const failures: string[] = [];
   const master = nodes.find(({ name, is_master }) => is_master && name !== node.name);
-  let look: SlotLook | null = null;
+  let look: SlotPoll | null = null;
   if (!own.inRecovery) toMaster.end();
   else if (takesPart(own.nodes, node) && master !== undefined)
     look = await slotsOf(toMaster, wholeConninfo(master.conninfo), deadlineMs).catch((error: unknown) => {
@@ -119,8 +119,8 @@ export function describeAction(action: SlotAction): string {
   }
 }
 
-async function lookRow(client: pg.Client, deadlineMs: number): Promise<LookRow> {
-  const [row] = (await queryWithDeadline(client, lookSql, [], deadlineMs)).rows as LookRow[];
+async function pollRow(client: pg.Client, deadlineMs: number): Promise<PollRow> {
+  const [row] = (await queryWithDeadline(client, pollSql, [], deadlineMs)).rows as PollRow[];
   if (row === undefined) throw new Error('the server told nothing of its slots');
   return row;
 }
@@ -130,7 +130,7 @@ async function registeredNodes(client: pg.Client, deadlineMs: number): Promise<r
   return (await queryWithDeadline(client, sql, [], deadlineMs)).rows as NodeRow[];
 }
 
-function slotLookOf(row: LookRow): SlotLook {
+function slotPollOf(row: PollRow): SlotPoll {
   return {
     inRecovery: row.in_recovery,
     slots: (row.slots ?? []).map((slot) => ({
@@ -141,15 +141,15 @@ function slotLookOf(row: LookRow): SlotLook {
   };
 }
 
-function slotsOf(session: KeptSession, conninfo: string, deadlineMs: number): Promise<SlotLook> {
-  return session.run(conninfo, deadlineMs, async (client) => slotLookOf(await lookRow(client, deadlineMs)));
+function slotsOf(session: KeptSession, conninfo: string, deadlineMs: number): Promise<SlotPoll> {
+  return session.run(conninfo, deadlineMs, async (client) => slotPollOf(await pollRow(client, deadlineMs)));
 }
 
 /** False where things have changed since the look, so that it was left undone. */
 async function perform(
   client: pg.Client,
   action: SlotAction,
-  seen: LookRow,
+  seen: PollRow,
   deadlineMs: number,
 ): Promise<boolean> {
   const run = (sql: string, values: readonly unknown[] = []) =>
@@ -182,7 +182,7 @@ async function perform(
 async function streamBy(
   client: pg.Client,
   slot: string,
-  seen: LookRow,
+  seen: PollRow,
   deadlineMs: number,
 ): Promise<boolean> {
   const same = `select pg_is_in_recovery() = $1 and current_setting('primary_conninfo') = $2

@@ -194,8 +194,8 @@ export class PostgresVoterSessions implements VoterSessions {
 
 async function runHeeding(session: SessionContext, command: Command, deadlineMs: number, heed: Heed) {
   // The look for notices is all that a renewal takes.
-  const isLookAlone = command.kind === 'renew' && heed !== 'no';
-  const answer: Answer = isLookAlone ? { kind: 'renewed' } : await runCommand(session, command, deadlineMs);
+  const isPollAlone = command.kind === 'renew' && heed !== 'no';
+  const answer: Answer = isPollAlone ? { kind: 'renewed' } : await runCommand(session, command, deadlineMs);
   if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return { answer };
   return { answer, underNotice: await isUnderNotice(session, heed) };
 }

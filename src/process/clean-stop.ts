@@ -12,7 +12,7 @@ import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js';
 
-const archiveLookBoundMs = 5000;
+const archivePollBoundMs = 5000;
 const archiveBoundMs = 60_000;
 /** Whoever has connected during the stop and says nothing would keep the postmaster for authentication_timeout. */
 const lastProcessBoundMs = 1000;
@@ -200,7 +200,7 @@ async function unarchived(client: pg.Client): Promise<number> {
       client,
       `select count(*)::int as files from pg_ls_archive_statusdir() where name like '%.ready'`,
       [],
-      archiveLookBoundMs,
+      archivePollBoundMs,
     );
     return (rows[0] as { readonly files: number } | undefined)?.files ?? 0;
   } catch {

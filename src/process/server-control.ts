@@ -36,7 +36,7 @@ import {
   voidRecoveryTarget,
   withoutRecoveryTarget,
 } from './start-configuration.js';
-import { removeStaleLocks, ServerWords, setLaterTimelinesAside } from './start-traces.js';
+import { removeStaleLocks, ServerLog, setLaterTimelinesAside } from './start-traces.js';
 
 /** A file is made in less, where the disk takes one. */
 const signalBoundMs = 100;
@@ -227,7 +227,7 @@ class LocalServerControl implements ServerControl {
       // pg_ctl hands the name to a shell, between double quotes.
       logFile.replaceAll(/["$`\\]/g, '\\$&'),
     ];
-    const words = new ServerWords(this.#data, logFile);
+    const words = new ServerLog(this.#data, logFile);
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying when the time is up has started all the same.
     if (result.ok || serverProcesses(this.#data).length > 0) return null;

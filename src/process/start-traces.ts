@@ -10,7 +10,7 @@ import { textOf } from './text-of.js';
 const mostBytes = 100_000;
 
 /** The server's logs from now on: pg_ctl's, and the one that the server's own collector writes. Another one is the operator's to read. */
-export class ServerWords {
+export class ServerLog {
   readonly #dataDirectory: string;
   readonly #logFile: string;
   readonly #sizes: ReadonlyMap<string, number>;

@@ -1,6 +1,6 @@
 /** Made-up looks at servers, for tests of what the commands conclude from them. Three healthy nodes unless changed. */
 
-import type { ClusterLook, NodeLook } from '../../src/cli/cluster/cluster-poll.js';
+import type { ClusterPoll, NodePoll } from '../../src/cli/cluster/cluster-poll.js';
 import type { ObstacleFacts } from '../../src/cli/cluster/obstacle-facts.js';
 import type { Answered, RegisteredNode } from '../../src/cli/cluster/server-poll.js';
 import type { ServerFacts } from '../../src/cli/commands/check/facts.js';
@@ -92,11 +92,11 @@ function masterOf(of: Registry, names: readonly string[]): Partial<Observation> 
   };
 }
 
-/** A cluster as `lookAtCluster` would give it. */
+/** A cluster as `pollCluster` would give it. */
 export function clusterOf(
   changes: Readonly<Record<string, NodeChanges>> = {},
   of: Partial<Registry> = {},
-): ClusterLook {
+): ClusterPoll {
   const current: Registry = { ...registry, ...of };
   const names = current.voters.map((voter) => voter.name);
   const states = names.map((name) => {
@@ -107,7 +107,7 @@ export function clusterOf(
       state: given === undefined ? (isMaster ? 'master:connected' : 'standby:connected') : given,
     };
   });
-  const nodes = current.voters.map((voter): NodeLook => {
+  const nodes = current.voters.map((voter): NodePoll => {
     const change = changes[voter.name] ?? {};
     if (change.failure !== undefined) return { voter, look: { kind: 'silent', failure: change.failure } };
     const isMaster = voter.name === current.master;

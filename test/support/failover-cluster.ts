@@ -1,7 +1,7 @@
 /** What every failover test needs: a settled cluster, a client that follows the master, clients pinned to one server, the audit. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { lookAtCluster } from '../../src/cli/cluster/cluster-poll.js';
+import { pollCluster } from '../../src/cli/cluster/cluster-poll.js';
 import { statusOf } from '../../src/cli/commands/status.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
@@ -224,7 +224,7 @@ async function doNodesVoteFor(cluster: TestCluster, masterName: string): Promise
 async function areAllHeld(server: TestServer): Promise<boolean> {
   const client = await server.connect();
   try {
-    const look = await lookAtCluster({ client, conninfo: server.conninfo() });
+    const look = await pollCluster({ client, conninfo: server.conninfo() });
     if (look === null) throw new Error('no node is registered');
     const { held, voters } = statusOf(look).quorum;
     return held === voters;

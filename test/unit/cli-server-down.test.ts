@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import { lookFromAnywhere } from '../../src/cli/cluster/server-down.js';
+import { pollFromAnywhere } from '../../src/cli/cluster/server-down.js';
 import { CommandFailure } from '../../src/cli/terminal/exit-codes.js';
 import { claimDataDirectory, workerRuns } from '../../src/process/single-worker.js';
 import { freePort } from '../../src/testbed/free-port.js';
@@ -32,7 +32,7 @@ afterEach(() => {
 
 async function failureAt(conninfo: string): Promise<CommandFailure> {
   try {
-    await lookFromAnywhere(conninfo);
+    await pollFromAnywhere(conninfo);
   } catch (error) {
     assert.ok(error instanceof CommandFailure, String(error));
     return error;

@@ -8,7 +8,7 @@ import { notOnStandby } from '../../src/cli/cluster/on-master.js';
 import { missingVotes } from '../../src/cli/commands/node-plan.js';
 import { saidOnce } from '../../src/cli/commands/switchover/switchover.js';
 import { sqlFailure } from '../../src/cli/connection/sql-failure.js';
-import { inCommandWords } from '../../src/cli/terminal/command-advice.js';
+import { asCommandAdvice } from '../../src/cli/terminal/command-advice.js';
 import { CommandFailure } from '../../src/cli/terminal/exit-codes.js';
 import { Refusals } from '../../src/cli/terminal/refusals.js';
 import { clusterOf, gone, voterOf } from '../support/cluster-looks.js';
@@ -48,7 +48,7 @@ const translations: readonly (readonly [said: string, told: string])[] = [
 ];
 for (const [said, told] of translations)
   test(`told to who runs a command: ${told}`, () => {
-    assert.equal(inCommandWords(said), told);
+    assert.equal(asCommandAdvice(said), told);
   });
 
 const functions = fileURLToPath(new URL('../../../extension/sql/functions/', import.meta.url));
@@ -71,7 +71,7 @@ test('no hint of the functions tells who runs a command to call a function', () 
     'they are read',
   );
   for (const hint of hints)
-    assert.doesNotMatch(inCommandWords(hint), /pgkeeper\.\w+ ?\(|pgkeeper\.(add|del|set)_/);
+    assert.doesNotMatch(asCommandAdvice(hint), /pgkeeper\.\w+ ?\(|pgkeeper\.(add|del|set)_/);
 });
 
 test('message, detail and hint of a failure are told so', () => {

@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import type { Lsn } from '../../src/core/formats/lsn.js';
 import { isManagedSlot, slotNameOf } from '../../src/core/formats/slot-names.js';
 import {
-  type OwnSlotLook,
+  type OwnSlotPoll,
   planSlots,
   type Slot,
-  type SlotLook,
+  type SlotPoll,
 } from '../../src/core/replication/slot-plan.js';
 
 const lsn = (value: number) => BigInt(value) as Lsn;
@@ -55,7 +55,7 @@ function slot(node: string, changes: Partial<Slot> = {}): Slot {
   };
 }
 
-function standby(changes: Partial<OwnSlotLook> = {}): OwnSlotLook {
+function standby(changes: Partial<OwnSlotPoll> = {}): OwnSlotPoll {
   return {
     inRecovery: true,
     slots: [slot('n1'), slot('n3')],
@@ -69,7 +69,7 @@ function standby(changes: Partial<OwnSlotLook> = {}): OwnSlotLook {
   };
 }
 
-function master(changes: Partial<SlotLook> = {}): SlotLook {
+function master(changes: Partial<SlotPoll> = {}): SlotPoll {
   return {
     inRecovery: false,
     slots: [slot('n2', { active: true }), slot('n3')],
@@ -79,8 +79,8 @@ function master(changes: Partial<SlotLook> = {}): SlotLook {
 }
 
 const onStandby = (
-  own: Partial<OwnSlotLook> = {},
-  there: Partial<SlotLook> | null = {},
+  own: Partial<OwnSlotPoll> = {},
+  there: Partial<SlotPoll> | null = {},
   manages = true,
   isEverywhere = true,
   isLeftAlone = false,
@@ -92,7 +92,7 @@ const onStandby = (
     isLeftAlone,
   });
 
-const onMaster = (own: Partial<OwnSlotLook>, manages = true) =>
+const onMaster = (own: Partial<OwnSlotPoll>, manages = true) =>
   planSlots(
     standby({ inRecovery: false, slots: [slot('n2'), slot('n3')], streamsBy: '', receives: false, ...own }),
     null,

@@ -5,21 +5,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createServerControl } from '../../src/process/server-control.js';
-import { ServerWords } from '../../src/process/start-traces.js';
+import { ServerLog } from '../../src/process/start-traces.js';
 
 test('only what is new is told, also from the log that the server collects itself', () => {
   const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
   try {
     const [own, collected] = [join(data, 'pgkeeper-start.log'), join(data, 'log', 'today.log')];
     writeFileSync(own, 'FATAL:  of yesterday\n');
-    const first = new ServerWords(data);
+    const first = new ServerLog(data);
     assert.equal(first.complaints(), '');
     mkdirSync(join(data, 'log'));
     writeFileSync(join(data, 'current_logfiles'), 'stderr log/today.log\n');
     appendFileSync(own, 'HINT:  Future log output will appear in directory "log".\n');
     writeFileSync(collected, 'LOG:  starting\nFATAL:  recovery aborted\nDETAIL:  max_connections = 5\n');
     assert.equal(first.complaints(), ' | FATAL:  recovery aborted | DETAIL:  max_connections = 5');
-    assert.equal(new ServerWords(data).complaints(), '');
+    assert.equal(new ServerLog(data).complaints(), '');
   } finally {
     rmSync(data, { recursive: true });
   }
@@ -28,7 +28,7 @@ test('only what is new is told, also from the log that the server collects itsel
 test('a log in another language is shown as it ends', () => {
   const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
   try {
-    const words = new ServerWords(data, join(data, 'logfile'));
+    const words = new ServerLog(data, join(data, 'logfile'));
     writeFileSync(join(data, 'logfile'), 'ВАЖНО:  нет ключа\nСООБЩЕНИЕ:  конец\n');
     assert.equal(words.complaints(), ' | ВАЖНО:  нет ключа | СООБЩЕНИЕ:  конец');
   } finally {

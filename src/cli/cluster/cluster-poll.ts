@@ -32,16 +32,16 @@ export interface Silent {
   readonly failure: Failure;
 }
 
-export interface NodeLook {
+export interface NodePoll {
   readonly voter: Voter;
   readonly look: Answered | Silent;
 }
 
-export interface ClusterLook {
+export interface ClusterPoll {
   /** Newest registry row found anywhere. */
   readonly registry: Registry;
   /** Registered nodes and witnesses, in order of seqno. */
-  readonly nodes: readonly NodeLook[];
+  readonly nodes: readonly NodePoll[];
   /** node_info of the node with the newest registry. */
   readonly registered: readonly RegisteredNode[];
   /** The server that was asked, where no node has its name. */
@@ -59,17 +59,17 @@ export interface Stranger {
 type AskedNode = Omit<Stranger, 'removedAt'>;
 
 /** Longest wait for one server; all are asked at once. */
-const lookDeadlineMs = 2000;
+const serverPollDeadlineMs = 2000;
 
 /** Looks at a registered server by its own conninfo; every failure is a value. */
-async function lookDirectly(registry: Registry, voter: Voter): Promise<Answered | Silent> {
+async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered | Silent> {
   let client: pg.Client | null = null;
   try {
     client = await openClient(voter.conninfo, {
       applicationName: 'pgkeeper',
-      connectTimeoutMs: lookDeadlineMs,
+      connectTimeoutMs: serverPollDeadlineMs,
     });
-    return await lookAt(client, voter.kind === 'node', witnessKeyOf(registry, voter), lookDeadlineMs);
+    return await lookAt(client, voter.kind === 'node', witnessKeyOf(registry, voter), serverPollDeadlineMs);
   } catch (error) {
     return { kind: 'silent', failure: classifyFailure(error) };
   } finally {
@@ -78,9 +78,9 @@ async function lookDirectly(registry: Registry, voter: Voter): Promise<Answered 
 }
 
 /** The look at the server a command was pointed at. Its failures end the command. */
-export async function lookAtAsked(session: Session): Promise<Answered> {
+export async function pollAsked(session: Session): Promise<Answered> {
   try {
-    return await lookAt(session.client, true, null, lookDeadlineMs * 2);
+    return await lookAt(session.client, true, null, serverPollDeadlineMs * 2);
   } catch (error) {
     if (isMissingObject(error)) throw await missingObjects(session);
     const { kind, message } = classifyFailure(error);
@@ -98,14 +98,14 @@ function votersOf(registry: Registry): readonly Voter[] {
 }
 
 /** A newer registry may name servers that the asked one does not know: those are looked at too. */
-const lookRounds = 3;
+const pollRounds = 3;
 
 /** Null when no node is registered. `onBehalfOf`: the node whose own server does not answer, so that another one is asked. */
-export async function lookAtCluster(
+export async function pollCluster(
   session: Session,
   onBehalfOf: AskedNode | null = null,
-): Promise<ClusterLook | null> {
-  const asked = await lookAtAsked(session);
+): Promise<ClusterPoll | null> {
+  const asked = await pollAsked(session);
   let registry = asked.observation.registry;
   if (registry === null) {
     await refuseOtherDatabase(session);
@@ -113,15 +113,15 @@ export async function lookAtCluster(
   }
   let registered = asked.registered;
   let newestOfNodes: Registry = registry;
-  const looks = new Map<string, NodeLook>();
-  for (let round = 0; round < lookRounds; round++) {
+  const looks = new Map<string, NodePoll>();
+  for (let round = 0; round < pollRounds; round++) {
     const known: Registry = registry;
     const missing: readonly Voter[] = votersOf(known).filter(
       (voter) => looks.get(voter.name)?.voter.conninfo !== voter.conninfo,
     );
     if (missing.length === 0) break;
     const found = await Promise.all(
-      missing.map(async (voter) => ({ voter, look: await lookOrAsked(known, voter, asked) })),
+      missing.map(async (voter) => ({ voter, look: await pollOrAsked(known, voter, asked) })),
     );
     for (const node of found) {
       looks.set(node.voter.name, node);
@@ -171,7 +171,7 @@ async function strangerOf(
 /** The server asked may have been left behind, with the events of an earlier removal. */
 async function removedAtBy(master: Voter, name: string): Promise<string | null> {
   try {
-    const options = { applicationName: 'pgkeeper', connectTimeoutMs: lookDeadlineMs };
+    const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
     const client = await openClient(master.conninfo, options);
     try {
       return await removalIn(client, name);
@@ -188,7 +188,7 @@ async function removalIn(client: pg.Client, name: string): Promise<string | null
   const sql = `select to_char(at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as at, code from pgkeeper.events
     where code in ('node-removed', 'node-added') and node = $1 order by id desc limit 1`;
   try {
-    const { rows } = await queryWithDeadline(client, sql, [name], lookDeadlineMs);
+    const { rows } = await queryWithDeadline(client, sql, [name], serverPollDeadlineMs);
     const [last] = rows as { readonly at: string; readonly code: string }[];
     return last?.code === 'node-removed' ? last.at : null;
   } catch {
@@ -197,7 +197,7 @@ async function removalIn(client: pg.Client, name: string): Promise<string | null
 }
 
 /** Null where the server asked is a node. */
-export function strangerText({ stranger }: ClusterLook): string | null {
+export function strangerText({ stranger }: ClusterPoll): string | null {
   if (stranger === undefined || stranger === null) return null;
   const { name, removedAt: at, hasWorker, isWritable } = stranger;
   const what =
@@ -212,8 +212,8 @@ export function strangerText({ stranger }: ClusterLook): string | null {
 }
 
 /** The asked server answers already, even where its registered address does not lead there from this host. */
-async function lookOrAsked(registry: Registry, voter: Voter, asked: Answered): Promise<Answered | Silent> {
-  const look = await lookDirectly(registry, voter);
+async function pollOrAsked(registry: Registry, voter: Voter, asked: Answered): Promise<Answered | Silent> {
+  const look = await pollDirectly(registry, voter);
   return look.kind === 'silent' && asked.observation.nodeName === voter.name ? asked : look;
 }
 
@@ -234,7 +234,7 @@ export function settingsOfNode(look: Answered, name: string): Judged {
 }
 
 /** A worker that said nothing for so long is not there, whatever its last word was. */
-function longestSilenceMs(cluster: ClusterLook): number {
+function longestSilenceMs(cluster: ClusterPoll): number {
   const times = cluster.nodes.flatMap(({ voter, look }) => {
     const settings = look.kind === 'answered' ? settingsOfNode(look, voter.name).settings : null;
     return settings === null ? [] : [settings.keepaliveTimeMs * settings.keepaliveCount];
@@ -243,7 +243,7 @@ function longestSilenceMs(cluster: ClusterLook): number {
 }
 
 /** State of a node's worker: by its session on its own server, else on the master, else anywhere. Null = no worker seen. */
-export function workerStateOf(cluster: ClusterLook, name: string): string | null {
+export function workerStateOf(cluster: ClusterPoll, name: string): string | null {
   const { master } = cluster.registry;
   const order = [...cluster.nodes].sort(
     (a, b) => rankOf(b.voter.name, name, master) - rankOf(a.voter.name, name, master),
@@ -278,17 +278,17 @@ export function syncOf(registry: Registry): SyncMode {
 }
 
 /** The master takes connections, and no commit comes back: too few nodes follow it, or the synchronous set changes just now. */
-export function holdsCommits({ nodes, registry }: ClusterLook): boolean {
+export function holdsCommits({ nodes, registry }: ClusterPoll): boolean {
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
   return master?.inRecovery === false && master.names === holdNames;
 }
 
-export function answered(node: NodeLook | undefined): Answered | null {
+export function answered(node: NodePoll | undefined): Answered | null {
   return node?.look.kind === 'answered' ? node.look : null;
 }
 
 /** Names of the voters whose vote the master holds. */
-export function heldByMaster({ nodes, registry }: ClusterLook): ReadonlySet<string> {
+export function heldByMaster({ nodes, registry }: ClusterPoll): ReadonlySet<string> {
   const held = nodes.filter((node) => isHolder(answered(node)?.voteHolder ?? null, registry.master));
   return new Set(held.map(({ voter }) => voter.name));
 }

@@ -1,6 +1,6 @@
 /** Stalled and full disks, as the workers report them. Pure. */
 import { type DiskTrouble, troubleIn } from '../../postgres/disk-notices.js';
-import type { ClusterLook } from './cluster-poll.js';
+import type { ClusterPoll } from './cluster-poll.js';
 import { about, type Finding } from './finding.js';
 
 const places: Readonly<Record<DiskTrouble['place'], string>> = {
@@ -16,12 +16,12 @@ const texts: Readonly<Record<DiskTrouble['kind'], { readonly fact: string; reado
   full: { fact: 'is full', advice: 'make room on that disk, but never delete files from pg_wal' },
 };
 
-export function diskTroubleOf({ nodes }: ClusterLook, name: string): DiskTrouble | null {
+export function diskTroubleOf({ nodes }: ClusterPoll, name: string): DiskTrouble | null {
   const notices = nodes.flatMap(({ look }) => (look.kind === 'answered' ? (look.diskNotices ?? []) : []));
   return troubleIn(notices, name);
 }
 
-export function diskFindings(cluster: ClusterLook): readonly Finding[] {
+export function diskFindings(cluster: ClusterPoll): readonly Finding[] {
   return cluster.registry.nodes.flatMap(({ name }) => {
     const trouble = diskTroubleOf(cluster, name);
     if (trouble === null) return [];

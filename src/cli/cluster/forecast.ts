@@ -23,8 +23,8 @@ import { formatBytes } from '../terminal/output.js';
 import { awaitedOf, awaitedText } from './awaited.js';
 import {
   answered,
-  type ClusterLook,
-  type NodeLook,
+  type ClusterPoll,
+  type NodePoll,
   type SyncMode,
   settingsOfNode,
   strangerText,
@@ -98,7 +98,7 @@ const voteBoundMs = 400;
 /** Freeze, promotion and the epoch's row on a majority, on an idle healthy cluster with some reserve. */
 const promotionMs = 500;
 
-export function forecastOf(cluster: ClusterLook): Forecast {
+export function forecastOf(cluster: ClusterPoll): Forecast {
   const { registry } = cluster;
   const masterNode = cluster.nodes.find((node) => node.voter.name === registry.master);
   const masterAlive = answered(masterNode)?.observation.inRecovery === false;
@@ -107,7 +107,7 @@ export function forecastOf(cluster: ClusterLook): Forecast {
   const lasting = found.filter(
     ({ node, lasting }) => lasting && others.some(({ voter }) => voter.name === node),
   );
-  const isUsable = ({ voter }: NodeLook) => !lasting.some(({ node }) => node === voter.name);
+  const isUsable = ({ voter }: NodePoll) => !lasting.some(({ node }) => node === voter.name);
   const election = electionAmong(cluster, others.filter(isUsable));
   const { active, votes, commits } = election;
   const [first] = active;
@@ -158,13 +158,13 @@ interface Election extends Pick<Forecast, 'votes' | 'commits'> {
 }
 
 /** False for a former master that was restored from a backup. */
-function isWhole(former: Observation, nodes: readonly NodeLook[]): boolean {
+function isWhole(former: Observation, nodes: readonly NodePoll[]): boolean {
   const others = nodes.flatMap((node) => answered(node)?.observation ?? []);
   return former.diverged !== true && !others.some((other) => showsLostWal(former, other));
 }
 
 /** An election in which only `nodes` take part. */
-function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Election {
+function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Election {
   const { registry } = cluster;
   const here = nodes.filter((node) => isCounted(node) && isVoter(registry, node));
   const ranking = rank(
@@ -199,7 +199,7 @@ function electionAmong(cluster: ClusterLook, nodes: readonly NodeLook[]): Electi
 }
 
 /** An election counts no voter that has no cluster state, or whose WAL cannot be compared with that of others. */
-function isCounted(node: NodeLook): boolean {
+function isCounted(node: NodePoll): boolean {
   const observation = answered(node)?.observation;
   return observation?.registry != null && observation.diverged !== true;
 }
@@ -229,17 +229,17 @@ const heldUp: Partial<Record<string, string>> = {
   'standby:electing': 'tries at this moment',
 };
 
-function heldUpText(cluster: ClusterLook, first: Candidate | undefined): string | null {
+function heldUpText(cluster: ClusterPoll, first: Candidate | undefined): string | null {
   const text = first === undefined ? undefined : heldUp[workerStateOf(cluster, first.name) ?? ''];
   if (first === undefined || text === undefined) return null;
   return `${first.name} ${text}. If it stays so, the log of its worker says why: election-blocked, when the others cannot stream from it, or fencing-command-failed, when its fencing_command fails`;
 }
 
-function isVoter(registry: Registry, node: NodeLook): boolean {
+function isVoter(registry: Registry, node: NodePoll): boolean {
   return registry.voters.some((voter) => voter.name === node.voter.name);
 }
 
-function candidateFor(registry: Registry, node: NodeLook): Candidate | null {
+function candidateFor(registry: Registry, node: NodePoll): Candidate | null {
   const look = answered(node);
   return look === null || !isVoter(registry, node)
     ? null
@@ -273,8 +273,8 @@ function whyFirst(first: Candidate, second: Candidate | undefined, registry: Reg
 }
 
 function placeOf(
-  cluster: ClusterLook,
-  node: NodeLook,
+  cluster: ClusterPoll,
+  node: NodePoll,
   active: readonly Candidate[],
   obstacles: readonly Obstacle[],
 ): Place {
@@ -289,7 +289,7 @@ function placeOf(
   return { name, place: place + 1, reason: `${position}; ${advantage(better, self, registry)}` };
 }
 
-function whyNot(cluster: ClusterLook, node: NodeLook, obstacles: readonly Obstacle[]): string {
+function whyNot(cluster: ClusterPoll, node: NodePoll, obstacles: readonly Obstacle[]): string {
   const { registry } = cluster;
   if (node.look.kind === 'silent') return `cannot be reached from here: ${failureText(node.look.failure)}`;
   const { observation } = node.look;
@@ -303,7 +303,7 @@ function whyNot(cluster: ClusterLook, node: NodeLook, obstacles: readonly Obstac
     : 'may not be promoted';
 }
 
-function blockedBy(cluster: ClusterLook, election: Election, masterAlive: boolean): readonly string[] {
+function blockedBy(cluster: ClusterPoll, election: Election, masterAlive: boolean): readonly string[] {
   const { active, votes } = election;
   const { satisfied, must_be_present: need, present, awaited } = election.commits;
   const { registry } = cluster;
@@ -327,7 +327,7 @@ function blockedBy(cluster: ClusterLook, election: Election, masterAlive: boolea
   return blocks;
 }
 
-function outageOf(cluster: ClusterLook, first: Candidate, candidates: number): Outage | null {
+function outageOf(cluster: ClusterPoll, first: Candidate, candidates: number): Outage | null {
   const look = answered(cluster.nodes.find((node) => node.voter.name === first.name));
   const settings = look === null ? null : settingsOfNode(look, first.name).settings;
   if (look === null || settings === null) return null;

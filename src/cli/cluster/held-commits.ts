@@ -2,7 +2,7 @@
 
 import { mustBeRemade } from '../../core/history/ranking.js';
 import { failureText } from '../connection/failure-text.js';
-import { answered, type ClusterLook, holdsCommits } from './cluster-poll.js';
+import { answered, type ClusterPoll, holdsCommits } from './cluster-poll.js';
 import { replayObstacles } from './obstacles.js';
 
 export interface HeldCommits {
@@ -11,7 +11,7 @@ export interface HeldCommits {
 }
 
 /** One entry for each known cause, or one for an unknown cause. Empty while commits are not held. */
-export function heldCommitsOf(cluster: ClusterLook): readonly HeldCommits[] {
+export function heldCommitsOf(cluster: ClusterPoll): readonly HeldCommits[] {
   if (!holdsCommits(cluster)) return [];
   const text = `commits on ${cluster.registry.master} wait: less than a majority of the nodes streams from it`;
   const unreachable = cluster.nodes.flatMap(({ voter, look }) =>
@@ -38,7 +38,7 @@ export function heldCommitsOf(cluster: ClusterLook): readonly HeldCommits[] {
   return [{ text, mend }];
 }
 
-function awaitingRejoin({ nodes, registry }: ClusterLook): readonly string[] {
+function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
   return nodes.flatMap(({ voter, look }) =>
     master !== undefined &&

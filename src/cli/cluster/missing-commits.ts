@@ -3,17 +3,22 @@
  * streams the difference before it is promoted; one whose WAL has left the master's history cannot. Pure.
  */
 import { formatLsn } from '../../core/formats/lsn.js';
-import { forksBefore, isLostBranch, isManualPromotion, isRowless } from '../../core/history/ranking.js';
+import {
+  forksBefore,
+  hasUnrecordedPromotion,
+  isLostBranch,
+  isManualPromotion,
+} from '../../core/history/ranking.js';
 import { isServed } from '../../core/replication/established.js';
-import { answered, type ClusterLook } from './cluster-poll.js';
+import { answered, type ClusterPoll } from './cluster-poll.js';
 
 /** Null = nothing of that kind is known of `name`. */
-export function missingCommitsText({ registry, nodes }: ClusterLook, name: string): string | null {
+export function missingCommitsText({ registry, nodes }: ClusterPoll, name: string): string | null {
   const own = answered(nodes.find(({ voter }) => voter.name === name))?.observation;
   if (own === undefined) return null;
   const lacks = `${name} may lack acknowledged commits`;
   if (own.diverged === true) return `${lacks}: it was restored from an older state`;
-  if (!isRowless(own) && isLostBranch(own, registry))
+  if (!hasUnrecordedPromotion(own) && isLostBranch(own, registry))
     return `${lacks}: its timeline is not in the history of epoch ${registry.epoch}`;
   // A standby that streams from a new master is on that timeline before it has replayed the epoch.
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;

@@ -4,7 +4,7 @@
  * taken has no vote to give. A server on another history follows nobody before it is rewound. Pure.
  */
 import { formatDuration } from '../../text/duration.js';
-import { answered, type ClusterLook, workerStateOf } from './cluster-poll.js';
+import { answered, type ClusterPoll, workerStateOf } from './cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import type { ConflictKind, ForeignSession } from './obstacle-facts.js';
 import type { Answered } from './server-poll.js';
@@ -21,7 +21,7 @@ export interface Obstacle {
 /** A wait that ends by itself within this time slows a failover down and does not block it. */
 const shortWaitMs = 30_000;
 
-export function obstaclesOf(cluster: ClusterLook): readonly Obstacle[] {
+export function obstaclesOf(cluster: ClusterPoll): readonly Obstacle[] {
   const master = cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master);
   const isMasterAlive = answered(master)?.observation.inRecovery === false;
   return cluster.nodes.flatMap(({ voter: { name, kind }, look }) => {
@@ -36,7 +36,7 @@ export function obstaclesOf(cluster: ClusterLook): readonly Obstacle[] {
 }
 
 /** The obstacles that keep standbys from streaming from the present master. */
-export function replayObstacles(cluster: ClusterLook): readonly Obstacle[] {
+export function replayObstacles(cluster: ClusterPoll): readonly Obstacle[] {
   const master = answered(cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master));
   const isStreaming = (node: string) => master?.observation.replication.some(({ name }) => name === node);
   return obstaclesOf(cluster).filter((one) => isOfReplay(one) && !isStreaming(one.node));
@@ -116,7 +116,7 @@ function voteLock(
 }
 
 /** Only its own worker can stop such a server and rewind it. */
-function otherHistory(cluster: ClusterLook, node: string, { observation }: Answered): Obstacle | null {
+function otherHistory(cluster: ClusterPoll, node: string, { observation }: Answered): Obstacle | null {
   const isOffHistory = !observation.inRecovery || missingCommitsText(cluster, node) !== null;
   if (node === cluster.registry.master || !isOffHistory || workerStateOf(cluster, node) !== null) return null;
   return {

@@ -5,7 +5,7 @@ import { ownCall } from '../connection/server-owner.js';
 import { type Session, withSession } from '../connection/session.js';
 import { shellWord } from '../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
-import { type ClusterLook, lookAtCluster } from './cluster-poll.js';
+import { type ClusterPoll, pollCluster } from './cluster-poll.js';
 
 /** As pgkeeper.refuse_on_standby ends: it knows what this standby has replayed, and nobody but the cluster knows who is master now. */
 const refusal = /: this server is a standby$/;
@@ -17,13 +17,13 @@ export function onMaster<T>(conninfo: string, run: (session: Session) => Promise
       return await run(session);
     } catch (error) {
       if (!(error instanceof CommandFailure) || !refusal.test(error.message)) throw error;
-      const cluster = await lookAtCluster(session).catch(() => null);
+      const cluster = await pollCluster(session).catch(() => null);
       throw cluster === null ? error : notOnStandby(cluster, ownCall().command);
     }
   });
 }
 
-export function notOnStandby({ registry, nodes }: ClusterLook, command: string): CommandFailure {
+export function notOnStandby({ registry, nodes }: ClusterPoll, command: string): CommandFailure {
   const last = nodes.find(({ voter }) => voter.name === registry.master);
   if (last?.look.kind === 'answered' && !last.look.observation.inRecovery) {
     const conninfo = withoutSecrets(last.voter.conninfo);

@@ -25,11 +25,11 @@ import {
 import { isAddressHere } from '../connection/this-host.js';
 import { CommandFailure } from '../terminal/exit-codes.js';
 import { say } from '../terminal/output.js';
-import { type ClusterLook, lookAtCluster } from './cluster-poll.js';
+import { type ClusterPoll, pollCluster } from './cluster-poll.js';
 
-export interface LookFrom {
+export interface PollFrom {
   /** Null when no node is registered. */
-  readonly cluster: ClusterLook | null;
+  readonly cluster: ClusterPoll | null;
   /** Empty where the server asked has answered; else why not, and who sees what follows. */
   readonly notes: readonly string[];
 }
@@ -41,7 +41,7 @@ const debianClusters = '/etc/postgresql';
 const connectSeconds = '3';
 
 /** From the server asked, or, where that is the one of this host and down, from another node that it knew. */
-export async function lookFromAnywhere(conninfo: string): Promise<LookFrom> {
+export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   let asked: Session;
   try {
     asked = await connect(conninfo);
@@ -53,10 +53,10 @@ export async function lookFromAnywhere(conninfo: string): Promise<LookFrom> {
     if (directory === null)
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
     if (serverProcesses(directory.path).length > 0) throw error;
-    return await lookFromElsewhere(directory, error);
+    return await pollFromElsewhere(directory, error);
   }
   try {
-    return { cluster: await lookAtCluster(asked), notes: [] };
+    return { cluster: await pollCluster(asked), notes: [] };
   } finally {
     await asked.client.end().catch(() => undefined);
   }
@@ -70,7 +70,7 @@ export function sayNotes(notes: readonly string[]): void {
     say(maskConninfo(line));
 }
 
-async function lookFromElsewhere(directory: DataDirectory, failure: CommandFailure): Promise<LookFrom> {
+async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailure): Promise<PollFrom> {
   const { path, contents } = directory;
   const name =
     lastValue(contents.entries, 'pg_keeper.node_name') ?? process.env['PGKEEPER_NODE_NAME'] ?? null;
@@ -121,9 +121,9 @@ async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNod
 
 function lookThrough(
   { conninfo }: KnownNode,
-  own: Parameters<typeof lookAtCluster>[1],
-): Promise<ClusterLook | null> {
-  return withSession(conninfo, (session) => lookAtCluster(session, own)).catch(() => null);
+  own: Parameters<typeof pollCluster>[1],
+): Promise<ClusterPoll | null> {
+  return withSession(conninfo, (session) => pollCluster(session, own)).catch(() => null);
 }
 
 /** How it ended, and what it would come up as. */

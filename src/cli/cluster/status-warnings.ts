@@ -2,14 +2,14 @@
 import { isForeign } from '../../core/history/foreign-server.js';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
-import { answered, type ClusterLook, holdsCommits, strangerText, syncOf } from './cluster-poll.js';
+import { answered, type ClusterPoll, holdsCommits, strangerText, syncOf } from './cluster-poll.js';
 import type { NodeStatus } from './cluster-status.js';
 import { diskFindings } from './disk-findings.js';
 import { neverPromoted } from './never-promoted.js';
 import { twoNodesText } from './quorum.js';
 import { tooFewSync } from './sync-set.js';
 
-export function warningsOf(cluster: ClusterLook, nodes: readonly NodeStatus[]): readonly string[] {
+export function warningsOf(cluster: ClusterPoll, nodes: readonly NodeStatus[]): readonly string[] {
   const { registry } = cluster;
   const stranger = strangerText(cluster);
   const warnings: string[] = stranger === null ? [] : [stranger];
@@ -65,7 +65,7 @@ export function warningsOf(cluster: ClusterLook, nodes: readonly NodeStatus[]): 
 
 /** Standbys that answer and that the master sends nothing to: what it says of them, so only where it answers. */
 function strayWarnings(
-  { registry, nodes: looks }: ClusterLook,
+  { registry, nodes: looks }: ClusterPoll,
   nodes: readonly NodeStatus[],
 ): readonly string[] {
   const master = answered(looks.find(({ voter }) => voter.name === registry.master));

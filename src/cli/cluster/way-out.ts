@@ -1,11 +1,11 @@
 /** What an operator can do about an election that is blocked. Pure. */
-import type { ClusterLook } from './cluster-poll.js';
+import type { ClusterPoll } from './cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
 /** `first`: who would stand. `waitsForLost`: there is no master, and votes or commits are missing. Null = nothing but to wait. */
 export function wayOutOf(
-  cluster: ClusterLook,
+  cluster: ClusterPoll,
   first: string | undefined,
   waitsForLost: boolean,
 ): string | null {

@@ -2,7 +2,7 @@
 
 import type { Finding } from '../cluster/finding.js';
 import { type Forecast, forecastOf, outageLines } from '../cluster/forecast.js';
-import { lookFromAnywhere, sayNotes } from '../cluster/server-down.js';
+import { pollFromAnywhere, sayNotes } from '../cluster/server-down.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, wrapped } from '../terminal/output.js';
@@ -13,7 +13,7 @@ export interface ExplainOptions extends ConnectionOptions {
 }
 
 export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
-  const { cluster, notes } = await lookFromAnywhere(conninfoOf(options));
+  const { cluster, notes } = await pollFromAnywhere(conninfoOf(options));
   sayNotes(notes);
   if (cluster === null)
     throw new CommandFailure(exitCodes.failed, 'no node is registered, so there is nothing to promote', [

@@ -18,9 +18,9 @@ import {
 import { parseDuration } from '../../text/duration.js';
 import {
   answered,
-  type ClusterLook,
-  lookAtCluster,
-  type NodeLook,
+  type ClusterPoll,
+  type NodePoll,
+  pollCluster,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
 import { type Forecast, forecastOf, pausedText } from '../cluster/forecast.js';
@@ -69,7 +69,7 @@ interface Outlook {
 export async function runFailover(target: string, options: FailoverOptions): Promise<ExitCode> {
   const timeout = parseDuration(options.timeout);
   if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
-  const cluster = await withSession(conninfoOf(options), lookAtCluster);
+  const cluster = await withSession(conninfoOf(options), pollCluster);
   if (cluster === null) throw unknownNode(null, target);
   const node = standbyNamed(cluster, target);
   const outlook = outlookOf(cluster, node);
@@ -122,7 +122,7 @@ function refuseObstacles({ target, obstacles }: Outlook, { acceptDataLoss }: Fai
 /** People may think for an hour. By then another master may have acknowledged commits of which they were told nothing. */
 async function confirmStill(told: Outlook, options: FailoverOptions): Promise<void> {
   await confirm(told.target);
-  const cluster = await withSession(conninfoOf(options), lookAtCluster);
+  const cluster = await withSession(conninfoOf(options), pollCluster);
   const now = cluster === null ? null : outlookOf(cluster, standbyNamed(cluster, told.target));
   if (!isDeepStrictEqual(now, told))
     throw new CommandFailure(exitCodes.refused, 'the cluster has changed meanwhile; nothing was done', [
@@ -130,7 +130,7 @@ async function confirmStill(told: Outlook, options: FailoverOptions): Promise<vo
     ]);
 }
 
-function standbyNamed(cluster: ClusterLook, target: string): NodeLook {
+function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   const node = cluster.nodes.find(({ voter }) => voter.name === target);
   if (node === undefined || node.voter.kind === 'witness') throw unknownNode(cluster.registry, target);
   const forecast = forecastOf(cluster);
@@ -156,7 +156,7 @@ function standbyNamed(cluster: ClusterLook, target: string): NodeLook {
   return node;
 }
 
-export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
+export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
   const forecast: Forecast = forecastOf(cluster);
   const observation = answered(node)?.observation;
   const gone = cluster.nodes.filter(({ look }) => look.kind === 'silent').map(({ voter }) => voter.name);
@@ -194,7 +194,7 @@ export function outlookOf(cluster: ClusterLook, node: NodeLook): Outlook {
  * As pgkeeper.resume asks on a standby: with synchronous replication in force its commits need nodes that follow the new master. Not where
  * a loss is accepted: it may have those that are given up, or have gone on without any by a row that nobody here has got.
  */
-function unfencedMaster({ registry, nodes }: ClusterLook, isLoss: boolean): string | null {
+function unfencedMaster({ registry, nodes }: ClusterPoll, isLoss: boolean): string | null {
   if (pauseOf(registry) === null || (registry.syncNeeded > 0 && !isLoss)) return null;
   return answered(nodes.find(({ voter }) => voter.name === registry.master)) === null
     ? registry.master
@@ -230,7 +230,7 @@ function linesOf(outlook: Outlook): readonly string[] {
   return lines.map((line) => wrapped(line, '  '));
 }
 
-const lookEveryMs = 200;
+const pollEveryMs = 200;
 
 export interface Word {
   readonly target: string;
@@ -249,7 +249,7 @@ export async function lendWord(client: pg.Client, word: Word): Promise<void> {
   const until = performance.now() + timeoutMs;
   let isGiven = false;
   for (let shown = ''; ; ) {
-    const look = await lookAtTarget(client, word, isGiven, answerBoundMs(until));
+    const look = await pollTarget(client, word, isGiven, answerBoundMs(until));
     if (look?.master === true && look.state.startsWith('master:')) return;
     const state = look?.state ?? 'silent';
     if (state !== shown) say(`${target} is ${state}`);
@@ -261,7 +261,7 @@ export async function lendWord(client: pg.Client, word: Word): Promise<void> {
         `${target} is not master after ${Math.round(timeoutMs / 1000)} s (${state}); the word is taken back`,
         [`pgkeeper explain, and the log of the worker of ${target}, say more. Epoch before: ${word.epoch}.`],
       );
-    await delay(lookEveryMs);
+    await delay(pollEveryMs);
   }
 }
 
@@ -284,7 +284,7 @@ async function overrulePause(client: pg.Client, { target, pausedVersion, timeout
     );
 }
 
-interface TargetLook {
+interface TargetPoll {
   readonly given: boolean;
   readonly master: boolean;
   readonly state: string;
@@ -294,18 +294,18 @@ interface TargetLook {
  * Null = silent. The lock is tried and never waited for, since a session of pgkeeper.failover_here may have it; and shared, so that two
  * who give the same word are both heard.
  */
-async function lookAtTarget(
+async function pollTarget(
   client: pg.Client,
   { target, acceptLoss }: Word,
   isGiven: boolean,
   deadlineMs: number,
-): Promise<TargetLook | null> {
+): Promise<TargetPoll | null> {
   const lock = acceptLoss ? operatorLock.acceptLoss : operatorLock.takeOver;
   const sql = `select ${isGiven ? 'true' : `pg_try_advisory_lock_shared(${operatorLockClass}, ${lock})`} as given,
      not pg_is_in_recovery() and (select c.master = $1 from pgkeeper.cluster_state c) as master,
      coalesce((select s.state from pgkeeper.status s where s.name = $1), 'unknown') as state`;
   try {
-    const [row] = (await queryWithDeadline(client, sql, [target], deadlineMs)).rows as TargetLook[];
+    const [row] = (await queryWithDeadline(client, sql, [target], deadlineMs)).rows as TargetPoll[];
     return row ?? null;
   } catch (error) {
     if (classifyFailure(error).kind === 'timeout') return null;

@@ -3,7 +3,7 @@
  * it is said whether the others are a majority without it.
  */
 import { neededOf } from '../../core/lease/lease.js';
-import { type ClusterLook, heldByMaster, lookAtCluster } from '../cluster/cluster-poll.js';
+import { type ClusterPoll, heldByMaster, pollCluster } from '../cluster/cluster-poll.js';
 import { onMaster } from '../cluster/on-master.js';
 import { quorumOf } from '../cluster/quorum.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
@@ -45,12 +45,12 @@ export async function runMaintenance(
 
 /** It is set by then: a look that fails is no failure of the command. */
 async function votesWarning(session: Session, node: string): Promise<string | null> {
-  const cluster = await lookAtCluster(session).catch(() => null);
+  const cluster = await pollCluster(session).catch(() => null);
   return cluster === null ? null : missingVotes(cluster, node);
 }
 
 /** What is to be known before `node` is stopped, where the master does not hold the vote of another voter. Null = it holds them all. */
-export function missingVotes(cluster: ClusterLook, node: string): string | null {
+export function missingVotes(cluster: ClusterPoll, node: string): string | null {
   const { voters, master } = cluster.registry;
   const heldVotes = heldByMaster(cluster);
   const missing = voters.map(({ name }) => name).filter((name) => !heldVotes.has(name));

@@ -9,7 +9,7 @@ import { queryWithDeadline } from '../../postgres/connect.js';
 import { classifyFailure } from '../../postgres/failure.js';
 import { nodeNameProblem } from '../../settings/check.js';
 import { parseDuration } from '../../text/duration.js';
-import { lookAtCluster } from '../cluster/cluster-poll.js';
+import { pollCluster } from '../cluster/cluster-poll.js';
 import { onMaster } from '../cluster/on-master.js';
 import { twoNodesText } from '../cluster/quorum.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
@@ -106,7 +106,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
 
 /** The voter is removed by then: a look that fails is no failure of the command. */
 async function warnOfTwoNodes(session: Session): Promise<void> {
-  const cluster = await lookAtCluster(session).catch(() => null);
+  const cluster = await pollCluster(session).catch(() => null);
   const text = cluster === null ? null : twoNodesText(cluster);
   if (text !== null) say(`warning: ${text} (pgkeeper add-witness NAME CONNINFO)`);
 }
@@ -160,7 +160,7 @@ export async function waitForVote(
 ): Promise<Waited> {
   const started = performance.now();
   for (;;) {
-    const row = await lookAtVote(client, node, answerBoundMs(started + timeoutMs));
+    const row = await pollVote(client, node, answerBoundMs(started + timeoutMs));
     if (row === 'silent') return 'timeout';
     const waitedMs = performance.now() - started;
     if ((row?.votes === true) === wanted) return 'done';
@@ -175,7 +175,7 @@ interface VoteRow {
   readonly worker: boolean;
 }
 
-async function lookAtVote(
+async function pollVote(
   client: pg.Client,
   node: string,
   deadlineMs: number,

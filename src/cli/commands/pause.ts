@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { pauseOf } from '../../core/model/plan.js';
 import { parseDuration } from '../../text/duration.js';
-import { answered, lookAtCluster } from '../cluster/cluster-poll.js';
+import { answered, pollCluster } from '../cluster/cluster-poll.js';
 import { onMaster } from '../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { type Session, withSession } from '../connection/session.js';
@@ -39,7 +39,7 @@ async function call(client: pg.Client, statement: string, values: readonly unkno
 
 /** In force once a majority has the row: from then on every election meets it. */
 async function knownTo(session: Session): Promise<{ readonly knows: number; readonly voters: number }> {
-  const cluster = await lookAtCluster(session);
+  const cluster = await pollCluster(session);
   if (cluster === null) return { knows: 0, voters: 0 };
   const { voters } = cluster.registry;
   const knowing = cluster.nodes.filter(
@@ -98,7 +98,7 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
 /** By the newest row anywhere. The server of this session may be started anew meanwhile: whoever must be rewound is. */
 async function isOver(session: Session): Promise<boolean> {
   const look = async (of: Session) => {
-    const cluster = await lookAtCluster(of);
+    const cluster = await pollCluster(of);
     return cluster !== null && pauseOf(cluster.registry) === null;
   };
   try {

@@ -8,16 +8,16 @@ import type { Registry } from '../../core/model/types.js';
 import { messageOf } from '../../text/error-text.js';
 import {
   answered,
-  type ClusterLook,
+  type ClusterPoll,
   heldByMaster,
-  type NodeLook,
+  type NodePoll,
   syncOf,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
 import type { ClusterStatus, NodeStatus } from '../cluster/cluster-status.js';
 import { diskTroubleOf } from '../cluster/disk-findings.js';
 import { quorumOf } from '../cluster/quorum.js';
-import { lookFromAnywhere, sayNotes } from '../cluster/server-down.js';
+import { pollFromAnywhere, sayNotes } from '../cluster/server-down.js';
 import type { Answered } from '../cluster/server-poll.js';
 import { ageOf, warningsOf } from '../cluster/status-warnings.js';
 import { syncSetOf, syncText } from '../cluster/sync-set.js';
@@ -31,7 +31,7 @@ export interface StatusOptions extends ConnectionOptions {
   readonly watch?: boolean;
 }
 
-export function statusOf(cluster: ClusterLook): ClusterStatus {
+export function statusOf(cluster: ClusterPoll): ClusterStatus {
   const { registry } = cluster;
   const master = answered(cluster.nodes.find((node) => node.voter.name === registry.master));
   const nodes = cluster.nodes.map((node) => nodeStatus(cluster, node, master));
@@ -50,7 +50,7 @@ export function statusOf(cluster: ClusterLook): ClusterStatus {
   };
 }
 
-function nodeStatus(cluster: ClusterLook, node: NodeLook, master: Answered | null): NodeStatus {
+function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | null): NodeStatus {
   const { voter } = node;
   const look = answered(node);
   const observation = look?.observation ?? null;
@@ -87,14 +87,14 @@ function heardOfMaster(registry: Registry, { observation, replayedAgeMs }: Answe
 }
 
 /** Of a server out of reach, its worker's word counts elsewhere only where it speaks of being out of work. */
-function shownState(cluster: ClusterLook, node: NodeLook): string | null {
+function shownState(cluster: ClusterPoll, node: NodePoll): string | null {
   const state = workerStateOf(cluster, node.voter.name);
   if (node.look.kind === 'answered' || state === null || !/^(standby|master):/.test(state)) return state;
   return null;
 }
 
 /** Bytes between the master's flushed position and what the node has replayed; both were read at nearly one time. */
-function lagOf(node: NodeLook, master: Answered | null): number | null {
+function lagOf(node: NodePoll, master: Answered | null): number | null {
   const own = answered(node)?.observation;
   if (own !== undefined && !own.inRecovery) return 0;
   if (master === null) return own === undefined ? null : Number(own.received - own.replayed);
@@ -182,7 +182,7 @@ interface Reading {
 }
 
 async function read(conninfo: string): Promise<Reading> {
-  const { cluster, notes } = await lookFromAnywhere(conninfo);
+  const { cluster, notes } = await pollFromAnywhere(conninfo);
   return { status: cluster === null ? null : statusOf(cluster), notes };
 }
 

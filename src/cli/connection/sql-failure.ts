@@ -1,6 +1,6 @@
 /** What the server said to a command's statement -> a message with its hints and an exit code. */
 import { classifyFailure } from '../../postgres/failure.js';
-import { inCommandWords } from '../terminal/command-advice.js';
+import { asCommandAdvice } from '../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 
 const bySqlState: Readonly<Record<string, ExitCode>> = {
@@ -36,7 +36,7 @@ export function sqlFailure(error: unknown): CommandFailure {
   const { kind, message } = classifyFailure(error);
   const hints = [detail, hint]
     .filter((text): text is string => typeof text === 'string' && text !== '')
-    .map(inCommandWords);
+    .map(asCommandAdvice);
   if (missingObject.has(sqlState) && /pgkeeper/.test(message)) {
     return new CommandFailure(exitCodes.failed, 'the pgkeeper objects are not in this database', [
       'If they are in another database, name it with -d.',
@@ -47,5 +47,5 @@ export function sqlFailure(error: unknown): CommandFailure {
   // The functions that look at another server say themselves which right is missing there.
   if (kind === 'privilege' && hints.length === 0) hints.push(grantsHint);
   const exitCode = kind === 'timeout' && sqlState === '' ? exitCodes.timeout : exitCodeOf(sqlState);
-  return new CommandFailure(exitCode, inCommandWords(message), hints);
+  return new CommandFailure(exitCode, asCommandAdvice(message), hints);
 }

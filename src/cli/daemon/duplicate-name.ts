@@ -88,7 +88,7 @@ export async function refuseWrongPlace(loaded: LoadedSettings, settings: Setting
   const place = own?.place;
   if (place?.kind === 'stranger' && place.master !== null) throw strangerRefusal(nodeName, place.master);
   if (place?.kind === 'registered' && place.identity !== null)
-    await refuseNamesake(nodeName, wholeConninfo(place.conninfo), place.identity);
+    await refuseDuplicateName(nodeName, wholeConninfo(place.conninfo), place.identity);
 }
 
 /** The server takes writes in a cluster that knows no node of this name. */
@@ -104,7 +104,7 @@ function strangerRefusal(nodeName: string, master: string): CommandFailure {
 }
 
 /** Throws when the node of this name is another server, which answers and goes by it. One that is away is no hindrance: this may be its successor. */
-async function refuseNamesake(nodeName: string, conninfo: string, own: Identity): Promise<void> {
+async function refuseDuplicateName(nodeName: string, conninfo: string, own: Identity): Promise<void> {
   const there = await asked(conninfo, (client) => identityOf(client, nodeName));
   if (there === null || there.server === own.server || !there.goes_by_it) return;
   throw new CommandFailure(

@@ -10,7 +10,7 @@ import type { Logger } from '../../logging.js';
 import { KeptSession } from '../../postgres/kept-session.js';
 import { rehearseEpoch } from '../../postgres/rehearsal.js';
 import { type InstalledSchema, judgeSchema } from '../../postgres/schema-version.js';
-import { describeAction, type SlotReport, tendSlots } from '../../postgres/slots.js';
+import { describeAction, reconcileSlots, type SlotReport } from '../../postgres/slots.js';
 import { eventBatch, lookAfter } from '../../postgres/upkeep.js';
 import { nameThatShows } from '../../postgres/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
@@ -137,8 +137,8 @@ export class WorkerUpkeep {
       const isEverywhere = this.#options.slotIsEverywhere();
       const isLeftAlone = this.#view.state === 'maintenance';
       const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
-      this.#saySlots(await tendSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed));
-      if (isCalm(this.#view)) await this.#tendArchive(client);
+      this.#saySlots(await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed));
+      if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
     this.#session
       .run(this.#options.settings().ownConninfo, deadlineMs, work)
@@ -163,7 +163,7 @@ export class WorkerUpkeep {
       });
   }
 
-  async #tendArchive(client: pg.Client): Promise<void> {
+  async #maintainArchive(client: pg.Client): Promise<void> {
     await this.#archive
       .tend(client)
       .catch((error: unknown) =>

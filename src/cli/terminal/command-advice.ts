@@ -75,7 +75,7 @@ function commandOf(name: string, list: string): string {
 }
 
 /** A message, detail or hint of the registry's functions, for who runs `pgkeeper ...`. */
-export function inCommandWords(text: string): string {
+export function asCommandAdvice(text: string): string {
   const command = (name: string) => commands[name]?.[0] ?? name;
   const said = text
     .replace(speaker, (_, name: string) => `${command(name)}: `)

@@ -1,7 +1,7 @@
 /** Looking at the others all the while: in the rhythm of the heartbeat, and more often where the master's worker is overdue. */
 
 import { leadsAnotherByItsName } from '../history/same-voter.js';
-import { noticeLookAt } from '../lease/notice.js';
+import { noticePollAt } from '../lease/notice.js';
 import { heartbeatMs, observe, ownLink } from '../links/links.js';
 import { due, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
@@ -18,7 +18,7 @@ export function watchVoters(k: Keeper, turn: Turn, except: Link | null = null): 
   for (const link of k.links.values()) {
     if (link === except) continue;
     observe(k, turn, link, everyMs);
-    const soonerAt = noticeLookAt(k, link);
+    const soonerAt = noticePollAt(k, link);
     if (soonerAt !== null && due(k, turn, soonerAt)) observe(k, turn, link, 0);
   }
 }

@@ -206,7 +206,7 @@ export function masterHeardAt(k: Keeper, arrived: Arrived): number {
  * After a crash a look at the others tells what they would say, on sessions that are open. Only whoever is not looked at by then is asked: N
  * nodes would start N x N processes, on servers that have an election before them.
  */
-const lookFirstMs = 100;
+const pollFirstMs = 100;
 
 /** After a crash a peer's own WAL receiver says as much as its poll: a look since then shows it no longer streams. */
 function lostItToo(k: Keeper, suspicion: Suspicion, peer: string): boolean {
@@ -247,7 +247,7 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
     ([peer, answer]) => answer === 'pending' && !lostItToo(k, suspicion, peer),
   );
   const looked = seenSince(ownLink(k), suspicion.since);
-  if (pending && !suspicion.peersAsked && due(k, turn, suspicion.since + lookFirstMs))
+  if (pending && !suspicion.peersAsked && due(k, turn, suspicion.since + pollFirstMs))
     askToPoll(k, turn, suspicion);
   if ((pending || !looked) && !late) return 'pending';
   if (!suspicion.fast && !late) return 'pending';

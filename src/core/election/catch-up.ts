@@ -5,8 +5,8 @@ import { formatLsn } from '../formats/lsn.js';
 import { ballotText } from '../history/ballot.js';
 import {
   compareWal,
+  hasUnrecordedPromotion,
   isOtherHistory,
-  isRowless,
   isSettled,
   logEndOf,
   originsFrom,
@@ -50,7 +50,7 @@ export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
   if (source === undefined || self === undefined || !sourceObs || own.obs === null)
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   if (!e.sent.has('follow')) {
-    const mayGetMore = isRowless(sourceObs) || mustStopFirst(sourceObs, e.epoch);
+    const mayGetMore = hasUnrecordedPromotion(sourceObs) || mustStopFirst(sourceObs, e.epoch);
     if (mayGetMore && !followersStopped(k, turn, e)) return;
     if (
       send(k, turn, own, {

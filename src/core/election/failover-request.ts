@@ -18,8 +18,8 @@ const validMs = 2500;
 
 /** Asks for the word while nobody is master; true when it has begun an election. */
 export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boolean {
-  readWord(k, turn);
-  const { word, registry } = k;
+  readFailoverRequest(k, turn);
+  const { failoverRequest: word, registry } = k;
   if (word === null || k.now - word.heardAt > validMs || registry === null || k.now < suspectAfter)
     return false;
   const here = votersOf(k).filter((voter) => isHere(k, voter));
@@ -42,28 +42,32 @@ export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boole
 
 /** By the word as it was last read, unless a master has shown since it was said. */
 export function isLossAccepted(k: Keeper): boolean {
-  return k.word?.acceptLoss === true && !k.isLossOutdated;
+  return k.failoverRequest?.acceptLoss === true && !k.isLossOutdated;
 }
 
 /** There is a master again, and what it acknowledges nobody has given up: that word accepts no loss until it was seen to be taken back. */
 export function outdateLoss(k: Keeper, turn: Turn): void {
-  if (k.word?.acceptLoss !== true) return;
+  if (k.failoverRequest?.acceptLoss !== true) return;
   k.isLossOutdated = true;
-  readWord(k, turn);
+  readFailoverRequest(k, turn);
 }
 
 /** The same for a master out of sight whose server has sent a WAL receiver something since the word. */
 export function outdateLossByHearing(k: Keeper, arrived: Arrived): void {
-  const { word } = k;
+  const word = k.failoverRequest;
   if (word?.acceptLoss !== true || masterLink(k)?.session === 'open') return;
   const heardAt = masterHeardAt(k, arrived);
   if (heardAt > word.since) k.isLossOutdated = true;
 }
 
-function readWord(k: Keeper, turn: Turn): void {
+function readFailoverRequest(k: Keeper, turn: Turn): void {
   const own = ownLink(k);
-  if (due(k, turn, k.wordAskedAt + readEveryMs) && isIdle(own) && send(k, turn, own, { kind: 'read-word' }))
-    k.wordAskedAt = k.now;
+  if (
+    due(k, turn, k.failoverRequestAskedAt + readEveryMs) &&
+    isIdle(own) &&
+    send(k, turn, own, { kind: 'read-word' })
+  )
+    k.failoverRequestAskedAt = k.now;
 }
 
 function isHere(k: Keeper, voter: Voter): boolean {
@@ -99,9 +103,10 @@ export function forgetForced(k: Keeper): void {
   k.forced = null;
 }
 
-export function ingestWord(k: Keeper, { answer, voter }: Arrived): void {
+export function ingestFailoverRequest(k: Keeper, { answer, voter }: Arrived): void {
   if (answer.kind !== 'word' || voter !== k.settings.name) return;
-  const since = k.word?.acceptLoss === answer.acceptLoss ? k.word.since : k.now;
-  k.word = answer.acceptLoss === null ? null : { acceptLoss: answer.acceptLoss, heardAt: k.now, since };
+  const since = k.failoverRequest?.acceptLoss === answer.acceptLoss ? k.failoverRequest.since : k.now;
+  k.failoverRequest =
+    answer.acceptLoss === null ? null : { acceptLoss: answer.acceptLoss, heardAt: k.now, since };
   if (answer.acceptLoss !== true) k.isLossOutdated = false;
 }

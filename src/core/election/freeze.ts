@@ -8,8 +8,8 @@ import { hasOwnWal } from '../history/own-wal.js';
 import {
   compareWal,
   forksBefore,
+  hasUnrecordedPromotion,
   isComparable,
-  isRowless,
   isSettled,
   type LogEnd,
   logEndOf,
@@ -60,7 +60,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
     note(k, turn, 'election-aborted', { why: `only ${held.length} votes left` });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
-  if (!lookAtHeld(k, turn, e, held)) return;
+  if (!pollHeld(k, turn, e, held)) return;
   if (k.registry?.epoch !== e.baseEpoch) return newerEpoch(k, turn, e);
   if (e.epoch > 0 && meetsLateBallot(k, e)) return chooseAnew(k, turn, e);
   if (e.epoch === 0 && awaitRivals(k, turn, e)) return;
@@ -83,7 +83,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /** Every held voter is looked at once more with its vote in hand: what was seen before, somebody else may have changed. */
-function lookAtHeld(k: Keeper, turn: Turn, e: Election, held: readonly Voter[]): boolean {
+function pollHeld(k: Keeper, turn: Turn, e: Election, held: readonly Voter[]): boolean {
   let all = true;
   for (const voter of held) {
     const link = linkOf(k, voter.name);
@@ -126,7 +126,9 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const heldNames = new Set(heldVoters(k).map((voter) => voter.name));
   // Who has more of the timeline before shows as streaming each time it is refused (walreceiver.c); what this server sends tells.
   const strays = [...e.frozen].filter((name) =>
-    isOnEarlierTimeline(k, name) ? !isKnownToFollow(k, name) : isRowless(obs) && !isServed(obs, name),
+    isOnEarlierTimeline(k, name)
+      ? !isKnownToFollow(k, name)
+      : hasUnrecordedPromotion(obs) && !isServed(obs, name),
   );
   if (strays.length > 0 && !due(k, turn, e.phaseAt + 2 * freezeBoundMs)) return;
   // Nobody knows what is on a log that cannot be compared with this one.
@@ -277,7 +279,7 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     registry?.master === k.settings.name &&
     ours?.registry?.epoch === known &&
     // Promoted in psql: only the row of an epoch gives a timeline its id.
-    !isRowless(ours) &&
+    !hasUnrecordedPromotion(ours) &&
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
     held.every((voter) => tellsOfEpochs(k, voter)) &&
@@ -305,7 +307,7 @@ export function nodeAhead(k: Keeper, e: Election): Link | null {
     if (leadsNowhere(k, link.obs)) continue;
     if (hasOwnWal(ours, link.obs) || (forksBefore(ours, link.obs) && !e.lossAccepted)) return link;
     // Who streams from a master of before lets the commits go that wait there.
-    if (e.cause === 'failover' && !link.obs.inRecovery && !isRowless(link.obs)) continue;
+    if (e.cause === 'failover' && !link.obs.inRecovery && !hasUnrecordedPromotion(link.obs)) continue;
     const end = logEndOf(link.obs);
     if (compareWal(end, best?.end ?? logEndOf(ours)) > 0) best = { link, end };
   }

@@ -4,14 +4,19 @@
  */
 
 import { hasOwnWal } from '../history/own-wal.js';
-import { isRowless } from '../history/ranking.js';
+import { hasUnrecordedPromotion } from '../history/ranking.js';
 import { masterLink, seenSince } from '../links/links.js';
 import type { Keeper } from '../model/state.js';
 import type { Observation } from '../model/types.js';
 
 /** `standby` has replayed WAL of `former` that `former` lacks, though it has read all that is on its disk. */
 export function showsLostWal(former: Observation, standby: Observation): boolean {
-  if (!former.inRecovery || !former.waitsForWal || former.walReceiver !== null || isRowless(former))
+  if (
+    !former.inRecovery ||
+    !former.waitsForWal ||
+    former.walReceiver !== null ||
+    hasUnrecordedPromotion(former)
+  )
     return false;
   if (standby.replayed <= former.received || standby.timeline !== former.timeline) return false;
   const isSameHistory =

@@ -37,7 +37,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     leavingSince: new Map(),
     wishAt: Number.NEGATIVE_INFINITY,
     flagsSent: '',
-    heirs: null,
+    successors: null,
     probedAt: k.now,
     ownAliveAt: k.now,
     leaseUntil: k.now,

@@ -2,7 +2,7 @@
 
 import { isPointedAt } from '../detection/following.js';
 import { hasOwnWal } from '../history/own-wal.js';
-import { hasNewerQuorums, isLostPromotion, isRowless, isSettled } from '../history/ranking.js';
+import { hasNewerQuorums, hasUnrecordedPromotion, isLostPromotion, isSettled } from '../history/ranking.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
 import { remembers, rowInForce } from '../lease/witness.js';
 import { linkOf, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
@@ -20,14 +20,14 @@ function isOvertaken(k: Keeper, theirs: Observation): boolean {
   const { registry } = k;
   if (ours === null || registry === null || registry.master !== k.settings.name) return false;
   if (registry.syncWished === 0 || ours.registry?.epoch !== registry.epoch) return false;
-  if (isRowless(ours) || !isSettled(ours)) return false;
+  if (hasUnrecordedPromotion(ours) || !isSettled(ours)) return false;
   // The promotion was judged by their row: with sync off it acknowledged at once.
   if (theirs.registry === null || theirs.registry.syncWished === 0 || theirs.registry.epoch > registry.epoch)
     return false;
   // What people changed there before it had its row (add_node, pause) is committed, and may be on a majority.
   if (compareRegistry(theirs.registry, ours.registry) > 0 && !isOnNoMajority(k, theirs.registry))
     return false;
-  return isRowless(theirs) && isSettled(theirs) && theirs.timeline > ours.timeline;
+  return hasUnrecordedPromotion(theirs) && isSettled(theirs) && theirs.timeline > ours.timeline;
 }
 
 /** Voters that were looked at with their votes in hand, and have replayed all they have, show that a majority has not got that row. */
@@ -54,7 +54,7 @@ export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
   if (!ours?.registry || theirs.registry === null) return false;
   const row = rowInForce(k, ours.registry);
   // A later timeline makes this log the one that is ahead, though somebody may have made it in psql while the master went on.
-  if (isRowless(ours) && hasNewerQuorums(theirs, row)) return true;
+  if (hasUnrecordedPromotion(ours) && hasNewerQuorums(theirs, row)) return true;
   return compareRegistry(theirs.registry, row) > 0 && leadsNowhere(k, theirs);
 }
 
@@ -65,7 +65,7 @@ export function hasLaterTimeline(k: Keeper, theirs: Observation): boolean {
 
 /** A promotion without a row, which this node lacks and may have to wait for. */
 export function isUnfinishedAhead(k: Keeper, theirs: Observation): boolean {
-  return isRowless(theirs) && hasLaterTimeline(k, theirs);
+  return hasUnrecordedPromotion(theirs) && hasLaterTimeline(k, theirs);
 }
 
 /**

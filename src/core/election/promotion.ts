@@ -95,7 +95,7 @@ function fail(k: Keeper, turn: Turn, why: string): void {
 }
 
 /** Waits for a lease, for replay or for fencing_command may lie between an accepted loss and now: the word is read once more in this phase. */
-function awaitsWord(k: Keeper, turn: Turn, e: Election): boolean {
+function awaitsFailoverRequest(k: Keeper, turn: Turn, e: Election): boolean {
   if (!e.lossAccepted) return false;
   const own = ownLink(k);
   if (!e.sent.has('word') && send(k, turn, own, { kind: 'read-word' })) e.sent.add('word');
@@ -104,7 +104,7 @@ function awaitsWord(k: Keeper, turn: Turn, e: Election): boolean {
 
 /** One at a time: the command of an election that was given up may still run, and what it did then says nothing of now. */
 function askFencing(k: Keeper, turn: Turn, e: Election): void {
-  if (e.hookAsked || k.fencingRuns || awaitsWord(k, turn, e)) return;
+  if (e.hookAsked || k.fencingRuns || awaitsFailoverRequest(k, turn, e)) return;
   e.hookAsked = true;
   k.fencingRuns = true;
   const newMaster = k.settings.name;
@@ -186,7 +186,7 @@ function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   else if (mustHold) {
     if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.sent.add('hold');
   } else if (
-    !awaitsWord(k, turn, e) &&
+    !awaitsFailoverRequest(k, turn, e) &&
     !e.sent.has('end-sessions') &&
     send(k, turn, own, { kind: 'end-sessions' })
   )

@@ -7,7 +7,7 @@
 import { followsNobody, isPointedAt } from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
 import { ballotOf } from '../history/ballot.js';
-import { isAskedToPromote, isRowless } from '../history/ranking.js';
+import { hasUnrecordedPromotion, isAskedToPromote } from '../history/ranking.js';
 import { hasResigned, heldLinks, heldVoters, leaseOverAt } from '../lease/lease.js';
 import { everybody, linkOf, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
@@ -103,7 +103,7 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
 function followsUnknown(k: Keeper, { obs }: Link): boolean {
   if (obs === null || obs.primaryConninfo.trim() === '') return false;
   // Who has got the promotion leaves such a source by itself (leaving.ts), and nothing tells any more whom it followed.
-  if (followsNobody(obs)) return isRowless(obs) && obs.inRecovery;
+  if (followsNobody(obs)) return hasUnrecordedPromotion(obs) && obs.inRecovery;
   return ![...votersOf(k), ...everybody(obs.registry).values()].some((node) => isPointedAt(obs, node));
 }
 

@@ -26,7 +26,7 @@ import { isUnfinishedAhead } from './overtaken.js';
 /** Replay that blocks the switch of the stream is helped along after that. */
 export const resumeAfterMs = 300;
 /** Outside an election a node whose stream is to end is looked at so often. */
-export const stoppedLookMs = 100;
+export const stoppedPollMs = 100;
 const ownStopBoundMs = 3000;
 /** Those that go on for longer are left as they are: a cluster must not wait for them. Before freezeBound, or nobody pointed then could follow in time. */
 const othersBoundMs = 1000;

@@ -46,7 +46,7 @@ export function objectionTo(voter: Voter, obs: Observation, registry: Registry):
 }
 
 function isCutOff(obs: Observation, registry: Registry): boolean {
-  return isRowless(obs) && obs.registry?.epoch === registry.epoch && !isTooLate(obs);
+  return hasUnrecordedPromotion(obs) && obs.registry?.epoch === registry.epoch && !isTooLate(obs);
 }
 
 /**
@@ -71,14 +71,14 @@ export function isManualPromotion(obs: Observation): boolean {
 export function forksBefore(obs: Observation, other: Observation): boolean {
   const fork = forkOf(obs);
   if (fork === null || other.diverged === true) return false;
-  return isSameReign(fork, logEndOf(other)) && fork.received < other.received;
+  return isSameTimelineSpan(fork, logEndOf(other)) && fork.received < other.received;
 }
 
 /** Where the log of a manual promotion ends as far as the cluster is concerned. Null = it is none, or its fork is not known. */
 function forkOf(obs: Observation): LogEnd | null {
   const timeline = obs.registry?.promotions.at(-1)?.timeline;
   if (obs.forkedAt === undefined || timeline === undefined || !isManualPromotion(obs)) return null;
-  return { ...logEndOf(obs), timeline, received: obs.forkedAt, rowless: false };
+  return { ...logEndOf(obs), timeline, received: obs.forkedAt, unrecorded: false };
 }
 
 /**
@@ -86,7 +86,7 @@ function forkOf(obs: Observation): LogEnd | null {
  * cluster state that `ours` has.
  */
 export function isLostPromotion(obs: Observation, ours: Observation): boolean {
-  if (!isRowless(obs) || obs.timeline <= ours.timeline) return false;
+  if (!hasUnrecordedPromotion(obs) || obs.timeline <= ours.timeline) return false;
   if (isTooLate(obs) || forksBefore(obs, ours)) return true;
   return (obs.received < ours.received || hasNewerQuorums(ours, obs.registry)) && isManualPromotion(obs);
 }
@@ -127,7 +127,7 @@ export interface LogEnd {
   readonly timeline: number;
   readonly received: Lsn;
   /** No row tells of that timeline: `promotionId` is of the one before, which other promotions may have left by the same number. */
-  readonly rowless: boolean;
+  readonly unrecorded: boolean;
 }
 
 export function logEndOf(obs: Observation): LogEnd {
@@ -137,13 +137,13 @@ export function logEndOf(obs: Observation): LogEnd {
     promotionId: registry?.promotionId ?? null,
     timeline,
     received,
-    rowless: isRowless(obs),
+    unrecorded: hasUnrecordedPromotion(obs),
   };
 }
 
 /** Written after the same promotion: these two logs differ by their length only. */
-function isSameReign(a: LogEnd, b: LogEnd): boolean {
-  return !a.rowless && a.timeline === b.timeline && a.promotionId === b.promotionId;
+function isSameTimelineSpan(a: LogEnd, b: LogEnd): boolean {
+  return !a.unrecorded && a.timeline === b.timeline && a.promotionId === b.promotionId;
 }
 
 /**
@@ -151,7 +151,7 @@ function isSameReign(a: LogEnd, b: LogEnd): boolean {
  * since a master that keeps its place keeps its number and two promotions may share one.
  */
 export function compareWal(a: LogEnd, b: LogEnd): number {
-  if (!isSameReign(a, b)) {
+  if (!isSameTimelineSpan(a, b)) {
     if (a.epoch !== b.epoch) return a.epoch - b.epoch;
     if (a.timeline !== b.timeline) return a.timeline - b.timeline;
   }
@@ -167,14 +167,14 @@ export function isSettled(obs: Observation): boolean {
 export function isComparable(theirs: Observation, ours: Observation): boolean {
   // A registry that cannot be read (a right was lost) tells nothing of what it has.
   if (theirs.registry === null || theirs.diverged === true) return false;
-  return isSettled(theirs) || (theirs.readToEnd && isSameReign(logEndOf(theirs), logEndOf(ours)));
+  return isSettled(theirs) || (theirs.readToEnd && isSameTimelineSpan(logEndOf(theirs), logEndOf(ours)));
 }
 
 /**
  * On a timeline that its registry does not know: a promotion whose row is not written yet, or never was because the
  * candidate died before. Nothing was acknowledged on it while sync was wished.
  */
-export function isRowless(obs: Observation): boolean {
+export function hasUnrecordedPromotion(obs: Observation): boolean {
   const last = obs.registry?.promotions.at(-1);
   return last !== undefined && obs.timeline > last.timeline;
 }
@@ -190,7 +190,7 @@ export function isOtherHistory(obs: Observation, target: Observation): boolean {
   const { promotions, promotionId } = target.registry;
   const told = promotions.find((promotion) => promotion.timeline === obs.timeline);
   const isLast = obs.timeline === target.timeline;
-  if (isRowless(obs) || (isLast && isRowless(target)))
+  if (hasUnrecordedPromotion(obs) || (isLast && hasUnrecordedPromotion(target)))
     return !isSameElection(obs, told ?? unfinishedOf(target));
   const expected = told?.id ?? (isLast ? promotionId : undefined);
   // Promoted twice without a row, it has left out a number that lies behind all that its registry tells.
@@ -234,7 +234,7 @@ function isSameElection(obs: Observation, made: { timeline: number; epoch?: numb
 
 /** Which election's promotion the end of that log is of, while no row tells. */
 export function unfinishedOf(obs: Observation): Origin | null {
-  if (!isRowless(obs)) return null;
+  if (!hasUnrecordedPromotion(obs)) return null;
   return { timeline: obs.timeline, epoch: originOf(obs.primaryConninfo, obs.timeline) };
 }
 

@@ -3,7 +3,7 @@
  * until its last answered renewal was sent + lease_ttl - margin. The lease is a majority of good votes.
  */
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links/links.js';
-import { noticeLookMs, runsOutAt } from '../links/renewal.js';
+import { noticePollMs, runsOutAt } from '../links/renewal.js';
 import { due, isIdle, send, type Turn, wake } from '../links/turn.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
@@ -97,7 +97,7 @@ export function renewVotes(k: Keeper, turn: Turn): void {
     wake(k, turn, goodUntil(k, link));
     const isUnderNotice = link.underNoticeSince !== null;
     const renewAt = isUnderNotice
-      ? link.lastAlive + noticeLookMs(k.settings) / 4
+      ? link.lastAlive + noticePollMs(k.settings) / 4
       : link.vote.renewedAt + link.vote.ttlMs / 3;
     if (due(k, turn, renewAt)) send(k, turn, link, { kind: 'renew' });
   }

@@ -5,7 +5,7 @@
  * running, so it costs no time, and is taken back at the master's next word.
  */
 import { linkOf, masterLink } from '../links/links.js';
-import { noticeLookMs } from '../links/renewal.js';
+import { noticePollMs } from '../links/renewal.js';
 import { note, type Turn } from '../links/turn.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
@@ -40,8 +40,8 @@ export function noticeWanted(k: Keeper, link: Link): string | null {
 }
 
 /** When to look at that voter for the sake of a notice: to give it in time, or to take it back. Null = there is no need. */
-export function noticeLookAt(k: Keeper, link: Link): number | null {
-  if (link.notice !== null) return link.vote === null ? link.obsAt + noticeLookMs(k.settings) : null;
+export function noticePollAt(k: Keeper, link: Link): number | null {
+  if (link.notice !== null) return link.vote === null ? link.obsAt + noticePollMs(k.settings) : null;
   const at = overdueAt(k, link);
   return at !== null && link.obsAt < at ? at : null;
 }
@@ -49,12 +49,12 @@ export function noticeLookAt(k: Keeper, link: Link): number | null {
 /** A command that leaves the session with a notice to that node, or with none, has been sent. One that stands goes on without a gap. */
 export function noticeSent(link: Link, to: string | null): void {
   if (to === null) link.notice = null;
-  else if (link.notice?.to !== to) link.notice = { to, givenAt: null, lastWordAt: null };
+  else if (link.notice?.to !== to) link.notice = { to, givenAt: null, lastContactAt: null };
 }
 
 /** A vote is refused for a notice that its giver is about to take back, or that is about to be ended. */
 export function isNoticeGoing(k: Keeper, { underNoticeSince }: Link): boolean {
-  return underNoticeSince !== null && k.now - underNoticeSince < 3 * noticeLookMs(k.settings);
+  return underNoticeSince !== null && k.now - underNoticeSince < 3 * noticePollMs(k.settings);
 }
 
 export function ingestNotice(k: Keeper, turn: Turn, { voter, answer }: Arrived): void {
@@ -68,7 +68,7 @@ export function ingestNotice(k: Keeper, turn: Turn, { voter, answer }: Arrived):
     link.notice = null;
     link.trace = null;
   } else if (answer.kind === 'observed' && notice.givenAt !== null && trace?.master === notice.to) {
-    if (Number.isFinite(trace.saidAt)) notice.lastWordAt ??= trace.saidAt;
+    if (Number.isFinite(trace.saidAt)) notice.lastContactAt ??= trace.saidAt;
   }
 }
 
@@ -79,9 +79,9 @@ export function ingestNotice(k: Keeper, turn: Turn, { voter, answer }: Arrived):
  */
 export function noticeEndsAt(k: Keeper, { notice }: Link, name: string): number {
   if (notice?.to !== name || notice.givenAt === null) return Number.POSITIVE_INFINITY;
-  const { givenAt, lastWordAt } = notice;
+  const { givenAt, lastContactAt } = notice;
   // With sync in effect its server goes on for T, so the clock of the voter would be the only proof.
   if (k.registry?.syncNeeded !== 0) return givenAt + failoverTimeMs(k.settings);
-  const byLastWord = Math.min(lastWordAt ?? givenAt, givenAt) + failoverTimeMs(k.settings);
-  return Math.max(byLastWord, givenAt + leaseTtlOfMasterMs(k));
+  const byLastContact = Math.min(lastContactAt ?? givenAt, givenAt) + failoverTimeMs(k.settings);
+  return Math.max(byLastContact, givenAt + leaseTtlOfMasterMs(k));
 }

@@ -4,7 +4,7 @@
  */
 
 import { foreignReason, isForeignOn, witnessKeyOf } from '../history/foreign-server.js';
-import { isRowless } from '../history/ranking.js';
+import { hasUnrecordedPromotion } from '../history/ranking.js';
 import type { Awaited } from '../model/effects.js';
 import type { KeeperEvent } from '../model/events.js';
 import { newLink } from '../model/new-keeper.js';
@@ -41,7 +41,7 @@ export function livingMaster(k: Keeper): Link | undefined {
   if (link === undefined || link.voter === k.settings.name || link.session !== 'open' || link.obs === null)
     return undefined;
   const { inRecovery, registry } = link.obs;
-  const usable = !inRecovery && registry?.epoch === k.registry?.epoch && !isRowless(link.obs);
+  const usable = !inRecovery && registry?.epoch === k.registry?.epoch && !hasUnrecordedPromotion(link.obs);
   return usable ? link : undefined;
 }
 

@@ -14,7 +14,7 @@ export function runsOutAt({ settings }: Keeper, vote: Vote): number {
 }
 
 /** How often whoever has given notice looks whether the master's worker is back. */
-export function noticeLookMs(settings: CoreSettings): number {
+export function noticePollMs(settings: CoreSettings): number {
   return Math.min(250, leaseMarginMs(settings) / 2);
 }
 
@@ -26,7 +26,7 @@ export function heedOf(k: Keeper, link: Link, { kind }: Command): Heed {
   const { vote, underNoticeSince } = link;
   if (link === k.own || kind === 'release' || (vote === null && kind !== 'try-vote')) return 'no';
   if (underNoticeSince !== null)
-    return k.now - underNoticeSince < 2 * noticeLookMs(k.settings) ? 'ask' : 'end';
+    return k.now - underNoticeSince < 2 * noticePollMs(k.settings) ? 'ask' : 'end';
   const isJustRenewed = vote !== null && k.now - vote.renewedAt < leaseMarginMs(k.settings);
   return isJustRenewed && kind !== 'renew' ? 'no' : 'ask';
 }

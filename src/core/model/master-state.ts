@@ -47,7 +47,7 @@ export interface Master {
   readonly leavingSince: Map<string, number>;
   wishAt: number;
   flagsSent: string;
-  heirs: Heirs | null;
+  successors: Successors | null;
   probedAt: number;
   ownAliveAt: number;
   /** Until when the lease was good by its renewals when it was last held. */
@@ -106,7 +106,7 @@ export interface Handover {
 }
 
 /** Who may be the next master, in order, from which nodes and wish; what was last told of it. */
-export interface Heirs {
+export interface Successors {
   readonly nodes: readonly Voter[];
   readonly wished: readonly string[];
   readonly names: readonly string[];

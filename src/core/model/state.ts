@@ -34,7 +34,7 @@ export interface Notice {
   /** When it was first known to stand; null = it is on its way. */
   givenAt: number | null;
   /** The last word of that node's worker there, as the first look since has shown it; null = none has. */
-  lastWordAt: number | null;
+  lastContactAt: number | null;
 }
 
 /** This worker's one kept session to one voter. */
@@ -257,8 +257,8 @@ export interface Keeper {
   /** No report before. */
   reportAfter: number;
   /** What an operator asked of this node when last heard, since when it is that, and when it was asked for. */
-  word: { readonly acceptLoss: boolean; readonly heardAt: number; readonly since: number } | null;
-  wordAskedAt: number;
+  failoverRequest: { readonly acceptLoss: boolean; readonly heardAt: number; readonly since: number } | null;
+  failoverRequestAskedAt: number;
   /** This worker has not stood still for a lease_ttl since then. */
   awakeSince: number;
   /** A master was seen since that word accepted a loss. */

@@ -20,14 +20,14 @@ import {
   isHandingOver,
 } from '../switchover/switchover-stop.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
-import { enterRejoin, growingPauseMs, lookAnew } from './rejoin.js';
+import { enterRejoin, growingPauseMs, restartPolling } from './rejoin.js';
 
 type Down = Extract<Role, { kind: 'down' }>;
 
 /** The others are electing now; a server that comes up fenced is of no use to them before they are done. */
 const restartPauseMs = 500;
 /** A crash is over within milliseconds, and the others wait for the votes. */
-const crashLookMs = 15;
+const crashPollMs = 15;
 /** Ending the own server is tried again so soon at the latest: the votes are kept until it has worked. */
 const longestRetirePauseMs = 5000;
 
@@ -66,7 +66,7 @@ export function enterDown(k: Keeper, turn: Turn, wasMaster: boolean): void {
     wasMaster,
     since: k.now,
     server: 'unknown',
-    retryAt: k.now + crashLookMs,
+    retryAt: k.now + crashPollMs,
     tries: 0,
   };
   turn.effects.push({ kind: 'inspect-server' });
@@ -175,7 +175,7 @@ function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
     return retire(k, turn);
   }
   // After a second it is something slower than a crash.
-  const pauseMs = k.now - role.since < 1000 ? crashLookMs : Math.min(500, k.settings.keepaliveTimeMs / 4);
+  const pauseMs = k.now - role.since < 1000 ? crashPollMs : Math.min(500, k.settings.keepaliveTimeMs / 4);
   role.retryAt = k.now + pauseMs;
   turn.effects.push({ kind: 'inspect-server' });
 }
@@ -224,7 +224,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       if (role.server === 'retiring' || role.server === 'retire-again' || role.server === 'retired') return;
       if (event.ok) {
         note(k, turn, 'server-started', event.detail === '' ? {} : { detail: event.detail });
-        lookAnew(k);
+        restartPolling(k);
         return;
       }
       role.tries += 1;

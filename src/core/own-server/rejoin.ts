@@ -21,7 +21,7 @@ export function growingPauseMs(tries: number): number {
 }
 
 /** The server was started by this worker: what was known of it is void, and the next attempt comes at once. */
-export function lookAnew(k: Keeper): void {
+export function restartPolling(k: Keeper): void {
   const link = ownLink(k);
   link.failure = null;
   link.obs = null;
@@ -70,7 +70,7 @@ export function ingestRejoin(k: Keeper, turn: Turn, role: Rejoining, event: Keep
     // Counted until it streams: a rejoin that changes nothing must not be repeated without an end.
     k.rejoinTries += 1;
     note(k, turn, 'rejoined', { tookMs: Math.round(k.now - role.since), detail: event.detail });
-    lookAnew(k);
+    restartPolling(k);
     return;
   }
   k.rejoinTries += 1;

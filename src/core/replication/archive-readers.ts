@@ -4,7 +4,7 @@
  * replay, and pg_stat_replication shows nothing odd: only the promotion in its own registry row tells that it took the right branch.
  */
 
-import { isRowless } from '../history/ranking.js';
+import { hasUnrecordedPromotion } from '../history/ranking.js';
 import { linkOf, observe, ownLink } from '../links/links.js';
 import type { Turn } from '../links/turn.js';
 import type { Keeper } from '../model/state.js';
@@ -27,5 +27,5 @@ export function watchArchiveReaders(k: Keeper, turn: Turn, everyMs: number): voi
 
 /** It has WAL of a timeline whose row it has not replayed, and nothing holds replay up. Where that lasts it has missed the branch. */
 export function mayNeverSettle(obs: Observation): boolean {
-  return obs.readsArchive && obs.readToEnd && !obs.replayHeldUp && isRowless(obs);
+  return obs.readsArchive && obs.readToEnd && !obs.replayHeldUp && hasUnrecordedPromotion(obs);
 }

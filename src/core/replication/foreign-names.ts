@@ -10,7 +10,7 @@ import type { Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, type Observation } from '../model/types.js';
 
-export function tendForeignNames(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
+export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
   const own = ownLink(k);
   const { wishText, filesWork } = m;
   // Empty ones are ours where nobody has those that are wished.

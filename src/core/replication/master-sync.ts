@@ -21,7 +21,7 @@ import { holdAgain, takeAsWish } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
 import { flushedBy, namesStreaming } from './established.js';
-import { alteredNames, tendForeignNames } from './foreign-names.js';
+import { alteredNames, reconcileForeignNames } from './foreign-names.js';
 import { canLeave, isVoter } from './membership.js';
 import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
 import {
@@ -54,7 +54,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   }
   // A change under way ends first, and so does a hold that it left.
   const wish = wishOf(k, turn, m, registry) ?? (m.change === null && obs.names !== holdNames ? null : noWish);
-  if (wish === null) return tendForeignNames(k, turn, m, obs);
+  if (wish === null) return reconcileForeignNames(k, turn, m, obs);
   m.wishedMembers = wish.members;
   if (m.change !== null) return walkSyncChange(k, turn, m, wish);
   noteAsync(k, turn, m, registry);

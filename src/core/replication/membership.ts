@@ -6,7 +6,7 @@ import { canSpare, isVoteGood, majorityOf, neededOf, neededVotes } from '../leas
 import { keepsRow } from '../lease/witness.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
-import type { Heirs, Master } from '../model/master-state.js';
+import type { Master, Successors } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
 import { flushedBy } from './established.js';
@@ -16,7 +16,8 @@ export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
   const own = ownLink(k);
   if (registry === null || m.change !== null || !isIdle(own)) return;
   if (m.pending === null && m.establishedVersion === registry.version) {
-    if (!outdateWords(k, turn, m) && !changeVoters(k, turn, m, registry)) writeFlags(k, turn, m, registry);
+    if (!outdateFailoverRequests(k, turn, m) && !changeVoters(k, turn, m, registry))
+      writeFlags(k, turn, m, registry);
   } else if (isHeldUp(k, turn, m, registry)) removeVoters(k, turn, m, registry);
 }
 
@@ -24,7 +25,7 @@ export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
  * While this server was down an operator may have said so on a standby, in a session that is still open. That word counts for one version of the
  * row (I29), so the same row is written once more.
  */
-function outdateWords(k: Keeper, turn: Turn, m: Master): boolean {
+function outdateFailoverRequests(k: Keeper, turn: Turn, m: Master): boolean {
   return m.beganPausedAt === k.registry?.version && write(k, turn, votersOf(k));
 }
 
@@ -184,13 +185,13 @@ function withoutPlan(voter: Voter): Voter {
 /** is_nextmaster: first living node of the wish, else the lowest seqno that lives. is_sync: the wished nodes. */
 function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   const wished = m.wishedMembers;
-  const heirs = heirsOf(k, m, registry);
+  const heirs = successorsOf(k, m, registry);
   const aliveSince = k.now - failoverTimeMs(k.settings);
   const next =
     heirs.names.find((name) => (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > aliveSince) ?? null;
   if (m.flagsSent !== '' && m.flagsSent === heirs.told && heirs.next === next) return;
   const key = JSON.stringify([next, wished, [...heirs.names].sort()]);
-  m.heirs = { ...heirs, next, told: key };
+  m.successors = { ...heirs, next, told: key };
   if (key === m.flagsSent) return;
   if (!send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster: next, syncNames: wished })) return;
   m.flagsSent = key;
@@ -198,9 +199,9 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
 }
 
 /** Who would be the next master, best first: the wished standbys, then the rest by seqno. */
-function heirsOf(k: Keeper, m: Master, registry: Registry): Heirs {
+function successorsOf(k: Keeper, m: Master, registry: Registry): Successors {
   const { wishedMembers: wished } = m;
-  if (m.heirs?.nodes === registry.nodes && m.heirs.wished === wished) return m.heirs;
+  if (m.successors?.nodes === registry.nodes && m.successors.wished === wished) return m.successors;
   const standbys = registry.nodes.filter(
     ({ kind, name, maintenance, priority }) =>
       kind === 'node' && name !== k.settings.name && maintenance !== true && priority !== 0,

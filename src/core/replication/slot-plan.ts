@@ -19,7 +19,7 @@ export interface Slot {
   readonly restart: Lsn | null;
 }
 
-export interface SlotLook {
+export interface SlotPoll {
   readonly inRecovery: boolean;
   /** The keeper's slots only. */
   readonly slots: readonly Slot[];
@@ -27,7 +27,7 @@ export interface SlotLook {
   readonly streams: ReadonlyMap<string, Lsn>;
 }
 
-export interface OwnSlotLook extends SlotLook {
+export interface OwnSlotPoll extends SlotPoll {
   /** Registered nodes, by this server's own registry. */
   readonly nodes: readonly string[];
   readonly master: string | null;
@@ -61,8 +61,8 @@ export interface SlotNode {
 
 /** `master`: the look at the master, on a standby that reaches it. */
 export function planSlots(
-  own: OwnSlotLook,
-  master: SlotLook | null,
+  own: OwnSlotPoll,
+  master: SlotPoll | null,
   { name, manages, isEverywhere, isLeftAlone }: SlotNode,
 ): readonly SlotAction[] {
   const isMember = takesPart(own.nodes, { name, manages });
@@ -83,7 +83,7 @@ export function takesPart(nodes: readonly string[], node: Pick<SlotNode, 'name' 
   return node.manages && nodes.includes(node.name);
 }
 
-function actionsFor(own: OwnSlotLook, master: SlotLook | null, node: string): readonly SlotAction[] {
+function actionsFor(own: OwnSlotPoll, master: SlotPoll | null, node: string): readonly SlotAction[] {
   const name = slotNameOf(node);
   const slot = own.slots.find((one) => one.name === name);
   if (slot === undefined) return [{ kind: 'make', slot: name }];
@@ -98,7 +98,7 @@ function actionsFor(own: OwnSlotLook, master: SlotLook | null, node: string): re
 }
 
 /** From where on the node may want WAL; undefined = not known, so everything is kept. */
-function positionOnMaster(own: OwnSlotLook, master: SlotLook | null, node: string): Lsn | undefined {
+function positionOnMaster(own: OwnSlotPoll, master: SlotPoll | null, node: string): Lsn | undefined {
   // A former master is rewound to the last checkpoint before the histories part, and reads on from there.
   if (node === own.master) return own.redo;
   if (master === null) return undefined;
@@ -109,8 +109,8 @@ function positionOnMaster(own: OwnSlotLook, master: SlotLook | null, node: strin
 
 /** Every change of primary_slot_name makes the WAL receiver start anew. */
 function ownName(
-  own: OwnSlotLook,
-  master: SlotLook | null,
+  own: OwnSlotPoll,
+  master: SlotPoll | null,
   name: string,
   isMember: boolean,
   isEverywhere: boolean,

@@ -2,9 +2,9 @@
 
 import { followsNobody, isPointedAt, nowhereConninfo } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
-import { hasComeToRest, noteNotStopped, stoppedLookMs } from '../election/stopping.js';
+import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
 import { ballotText } from '../history/ballot.js';
-import { isLostBranch, isRowless, isSettled, originsToKeep } from '../history/ranking.js';
+import { hasUnrecordedPromotion, isLostBranch, isSettled, originsToKeep } from '../history/ranking.js';
 import { isVoteGood, ownYouthMs, tryVotes } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, send, type Turn } from '../links/turn.js';
@@ -23,7 +23,7 @@ const deadEndMs = 300;
 export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation): boolean {
   const source = votersOf(k).find((voter) => voter.name !== k.settings.name && isPointedAt(ours, voter));
   const link = source === undefined ? undefined : linkOf(k, source.name);
-  const isUnfinished = isRowless(ours) && link?.obs?.inRecovery !== false;
+  const isUnfinished = hasUnrecordedPromotion(ours) && link?.obs?.inRecovery !== false;
   const isOvertaken = k.registry !== null && isLostBranch(ours, k.registry);
   // An address that no voter has any more may still lead to the server that had it.
   const isKnown = link !== undefined || hasSource(ours);
@@ -57,7 +57,7 @@ export function hasLeftSource(k: Keeper, turn: Turn, role: Standby, ours: Observ
   if (!hasSource(ours) && ours.walReceiver === null) return hasComeToRest(k, turn, own);
   noteNotStopped(k, own);
   if (hasSource(ours)) leaveDeadEnd(k, turn, role, ours);
-  observe(k, turn, own, stoppedLookMs);
+  observe(k, turn, own, stoppedPollMs);
   return false;
 }
 

@@ -45,10 +45,10 @@ import { decideSync, ingestSync } from '../replication/master-sync.js';
 import { decideMembership, ingestMembership } from '../replication/membership.js';
 import { isStuck } from '../replication/sync-change.js';
 import { decideHandover, ingestHandover } from '../switchover/switchover.js';
-import { tend } from './reconcile-standbys.js';
+import { reconcileStandby } from './reconcile-standbys.js';
 
 /** How often the master looks at its own server: this is how soon a lost or returned standby is noticed. */
-function ownLookMs(k: Keeper): number {
+function ownPollMs(k: Keeper): number {
   return Math.min(1000, k.settings.keepaliveTimeMs / 2);
 }
 
@@ -93,8 +93,8 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     const isNew = isNewlyHeld(link);
     // All of them: one that is pointed here meanwhile would show no such ballot any more.
     const isInDoubt = leftOver === null && link.obs !== null && isOutvoted(k, link.obs);
-    observe(k, turn, link, isNew ? 0 : link === own ? ownLookMs(k) : everyMs);
-    if (link !== own && m.lapsedAt === null && !isNew && !isInDoubt) tend(k, turn, link);
+    observe(k, turn, link, isNew ? 0 : link === own ? ownPollMs(k) : everyMs);
+    if (link !== own && m.lapsedAt === null && !isNew && !isInDoubt) reconcileStandby(k, turn, link);
   }
   // In doubt nothing is changed: what is written on a voter of that election is not in the row that may be there.
   if (m.lapsedAt !== null || leftOver === null) return;

@@ -10,7 +10,7 @@ import {
   stoppedConninfo,
 } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
-import { hasComeToRest, noteNotStopped, stoppedLookMs } from '../election/stopping.js';
+import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
 import { keywordOf } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { isAskedToPromote, isOtherHistory, isSettled, originsToKeep } from '../history/ranking.js';
@@ -24,7 +24,7 @@ import { holdNames, type Observation, type Voter } from '../model/types.js';
 import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
 
 /** Keeps a node whose vote is held behind this master. One command at a time; the next turn goes on. */
-export function tend(k: Keeper, turn: Turn, link: Link): void {
+export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
   const { obs } = link;
   const { registry } = k;
   if (obs === null || registry === null || !isIdle(link) || !isVoteGood(k, link)) return;
@@ -38,7 +38,7 @@ export function tend(k: Keeper, turn: Turn, link: Link): void {
       leftOver: obs.ballot,
     });
   if (voter?.kind !== 'node') return;
-  if (!obs.inRecovery) return tendLeftover(k, turn, link, obs);
+  if (!obs.inRecovery) return reconcileLeftover(k, turn, link, obs);
   const self = voterNamed(k, k.settings.name);
   const ours = ownLink(k).obs;
   if (self === undefined || ours === null) return;
@@ -128,7 +128,7 @@ function keepAway(k: Keeper, turn: Turn, link: Link, obs: Observation, voter: Vo
 
 function stopFirst(k: Keeper, turn: Turn, link: Link, obs: Observation, voter: Voter): void {
   noteNotStopped(k, link);
-  if (followsNobody(obs)) return observe(k, turn, link, stoppedLookMs);
+  if (followsNobody(obs)) return observe(k, turn, link, stoppedPollMs);
   change(k, turn, link, { kind: 'follow', conninfo: stoppedConninfo(voter, obs.primaryConninfo) });
 }
 
@@ -171,7 +171,7 @@ function pointHere(
 }
 
 /** A writable leftover of an older epoch: its commits are held and its sessions ended until its worker fences it. */
-function tendLeftover(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
+function reconcileLeftover(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
   if ((obs.registry?.epoch ?? 0) > (k.registry?.epoch ?? 0)) return;
   if (obs.names !== holdNames) {
     note(k, turn, 'leftover-held', { voter: link.voter, epoch: obs.registry?.epoch ?? 0 });

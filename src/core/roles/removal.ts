@@ -1,7 +1,7 @@
 /** A node that is in the registry no more, or whose registry is gone: its worker lets go, unless its server may write beside a master. */
 import { mayHaveLeftRecovery } from '../election/election-round.js';
 import { toldOrigins } from '../history/ballot.js';
-import { isRowless, promised } from '../history/ranking.js';
+import { hasUnrecordedPromotion, promised } from '../history/ranking.js';
 import { neededVotes, releaseVotes } from '../lease/lease.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
@@ -54,12 +54,12 @@ function isBeingPromoted(k: Keeper): boolean {
   const { obs } = ownLink(k);
   if (obs !== null && hasBootedAsPromoted(obs)) return true;
   // Also when it has left recovery: until its row is written it has nothing but the lease of that election.
-  return obs !== null && promised(obs).length > 0 && (obs.inRecovery || isRowless(obs));
+  return obs !== null && promised(obs).length > 0 && (obs.inRecovery || hasUnrecordedPromotion(obs));
 }
 
 /** A start takes back a request, but not the timeline that came of it. One that was fenced since is writable by its people's wish. */
 function hasBootedAsPromoted(obs: Observation): boolean {
-  if (obs.inRecovery || obs.fenced || !isRowless(obs)) return false;
+  if (obs.inRecovery || obs.fenced || !hasUnrecordedPromotion(obs)) return false;
   return toldOrigins(obs.primaryConninfo).some(
     ({ timeline, promisedBy }) =>
       promisedBy !== undefined && promisedBy !== obs.startedAt && timeline === obs.timeline,

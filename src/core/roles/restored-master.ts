@@ -6,7 +6,7 @@
 
 import { formatLsn } from '../formats/lsn.js';
 import { hasOwnWal } from '../history/own-wal.js';
-import { isRowless } from '../history/ranking.js';
+import { hasUnrecordedPromotion } from '../history/ranking.js';
 import { observe, ownLink } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
 import type { Keeper, Link, Standby } from '../model/state.js';
@@ -95,7 +95,7 @@ function isAheadOnSameTimeline(standby: Observation, master: Observation): boole
     return false;
   if (standby.registry === null || standby.registry.promotionId !== master.registry?.promotionId)
     return false;
-  return !isRowless(master) && standby.diverged !== true && !hasOwnWal(standby, master);
+  return !hasUnrecordedPromotion(master) && standby.diverged !== true && !hasOwnWal(standby, master);
 }
 
 /** The backup is older than this node's last promotion. */

@@ -30,8 +30,8 @@ import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { avoidRestoredMaster } from './restored-master.js';
 import { isGone } from './starting.js';
 
-const readingLookMs = 500;
-const heirLookMs = 100;
+const readingPollMs = 500;
+const successorPollMs = 100;
 
 export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   const own = ownLink(k);
@@ -45,7 +45,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   if (!obs.inRecovery) return startElection(k, turn, 'claim', k.now, k.now);
   if (k.registry === null || voterNamed(k, k.settings.name) === undefined) return;
   // After a start it reads what it has: what that ends with must show before whoever it is pointed at may be another history.
-  if (!obs.readToEnd) observe(k, turn, own, readingLookMs);
+  if (!obs.readToEnd) observe(k, turn, own, readingPollMs);
   restUnderHold(k, turn, role, obs);
   lengthenRetry(k, turn, obs);
   if (followsNobody(obs)) endWrongReceiver(k, turn, role, obs);
@@ -70,7 +70,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     const yieldsTo = yieldsUntil(k);
     // The new master may have no other standby than this one: its row is looked for, not waited for.
     const heir = Number.isFinite(yieldsTo) ? linkOf(k, handoverIn(k.registry)?.target ?? '') : undefined;
-    if (heir !== undefined) observe(k, turn, heir, heirLookMs);
+    if (heir !== undefined) observe(k, turn, heir, successorPollMs);
     const since = Math.max(role.suspectAfter, own.obsAt, yieldsTo);
     if (ownPriority(k) > 0 && !isOutOfTurn(k, obs) && due(k, turn, since))
       startElection(k, turn, 'failover', null, k.now);

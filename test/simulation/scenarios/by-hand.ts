@@ -215,7 +215,7 @@ export const byHand: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim on a timeline without a row does not keep its epoch',
-      replacements: one('core/election/freeze.js', '!isRowless(ours) &&', ''),
+      replacements: one('core/election/freeze.js', '!hasUnrecordedPromotion(ours) &&', ''),
       shows: /^L1: /,
     },
   },

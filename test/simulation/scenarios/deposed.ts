@@ -150,7 +150,11 @@ export const deposed: readonly Scenario[] = [
     },
     without: {
       rule: 'nobody catches up with a master of before',
-      replacements: one('core/election/freeze.js', '!link.obs.inRecovery && !isRowless(link.obs)', 'false'),
+      replacements: one(
+        'core/election/freeze.js',
+        '!link.obs.inRecovery && !hasUnrecordedPromotion(link.obs)',
+        'false',
+      ),
       shows: /S2/,
     },
   },

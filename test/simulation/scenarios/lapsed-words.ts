@@ -78,7 +78,7 @@ export const lapsedWords: readonly Scenario[] = [
       rule: 'the word is read once more before fencing_command',
       replacements: one(
         'core/election/promotion.js',
-        'k.fencingRuns || awaitsWord(k, turn, e)',
+        'k.fencingRuns || awaitsFailoverRequest(k, turn, e)',
         'k.fencingRuns',
       ),
       shows: /n2 decided command-/,

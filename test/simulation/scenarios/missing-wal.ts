@@ -8,7 +8,7 @@ import type { Stage } from './stage.js';
 
 const notOvertaken = one(
   'core/election/overtaken.js',
-  'return isRowless(theirs) && isSettled(theirs)',
+  'return hasUnrecordedPromotion(theirs) && isSettled(theirs)',
   'return false && isSettled(theirs)',
 );
 

@@ -40,7 +40,7 @@ export const newerRows: readonly Scenario[] = [
     },
     without: {
       rule: 'ends without a row are of no reign: the epoch comes first',
-      replacements: [...one('core/history/ranking.js', '!a.rowless &&', ''), ...passesNewerRow],
+      replacements: [...one('core/history/ranking.js', '!a.unrecorded &&', ''), ...passesNewerRow],
       shows: /S2|S3/,
     },
   },

@@ -52,7 +52,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'who has given notice looks often, and takes it back',
-      replacements: one('core/lease/notice.js', 'link.obsAt + noticeLookMs(k.settings)', 'null'),
+      replacements: one('core/lease/notice.js', 'link.obsAt + noticePollMs(k.settings)', 'null'),
       shows: /server-lost/,
     },
   },
@@ -131,7 +131,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a notice lasts until T after the last word',
-      replacements: [...one('core/lease/notice.js', 'Math.max(byLastWord, ', 'Math.max(0, '), ...noTrace],
+      replacements: [...one('core/lease/notice.js', 'Math.max(byLastContact, ', 'Math.max(0, '), ...noTrace],
       shows: /^S1: /,
     },
   },

@@ -31,7 +31,7 @@ export const oldWords: readonly Scenario[] = [
     },
     without: {
       rule: 'whoever begins to lead in a pause writes the row anew',
-      replacements: one('core/replication/membership.js', '!outdateWords(k, turn, m)', 'true'),
+      replacements: one('core/replication/membership.js', '!outdateFailoverRequests(k, turn, m)', 'true'),
       shows: /^S1: /,
     },
   },

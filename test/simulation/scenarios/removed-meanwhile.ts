@@ -284,7 +284,7 @@ export const removedMeanwhile: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that points at nobody, beside a promotion that was received, is waited for',
-      replacements: one('core/election/rivals.js', 'isRowless(obs) && obs.inRecovery', 'false'),
+      replacements: one('core/election/rivals.js', 'hasUnrecordedPromotion(obs) && obs.inRecovery', 'false'),
       shows: /^S1: /,
     },
   },

@@ -65,8 +65,8 @@ export const removedUnproven: readonly Scenario[] = [
       rule: 'a ballot that points at nobody is waited for on a fenced node, too',
       replacements: one(
         'core/election/rivals.js',
-        'isRowless(obs) && obs.inRecovery',
-        'isRowless(obs) && obs.inRecovery && !obs.fenced',
+        'hasUnrecordedPromotion(obs) && obs.inRecovery',
+        'hasUnrecordedPromotion(obs) && obs.inRecovery && !obs.fenced',
       ),
       shows: /^S1: /,
     },
@@ -95,7 +95,7 @@ export const removedUnproven: readonly Scenario[] = [
     },
     without: {
       rule: 'a promise counts only while the server is in recovery, or on a timeline that its row does not reach',
-      replacements: one('core/roles/removal.js', '(obs.inRecovery || isRowless(obs))', 'true'),
+      replacements: one('core/roles/removal.js', '(obs.inRecovery || hasUnrecordedPromotion(obs))', 'true'),
       shows: /the master is ended/,
     },
   },

@@ -103,7 +103,7 @@ export const stops: readonly Scenario[] = [
     },
     without: {
       rule: 'the old master looks for the row of the new one',
-      replacements: one('core/roles/standby.js', 'observe(k, turn, heir, heirLookMs)', 'undefined'),
+      replacements: one('core/roles/standby.js', 'observe(k, turn, heir, successorPollMs)', 'undefined'),
       shows: /^L1: /,
     },
   },

@@ -8,11 +8,11 @@ import type { LoadedSettings } from '../../../settings/load.js';
 import { parseConsoles } from '../../../settings/pgbouncer.js';
 import type { SettingName } from '../../../settings/settings.js';
 import { formatDuration } from '../../../text/duration.js';
-import { answered, type ClusterLook, settingsOfNode } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import type { ServerFacts } from './facts.js';
 
-export function findingsOfAgreement(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   return [
     ...timeFindings(cluster),
     ...wishFindings(cluster, facts),
@@ -25,7 +25,7 @@ const places =
   ' in postgresql.conf, then SELECT pg_reload_conf(); a flag, the environment or a --config file of a worker may say otherwise (pgkeeper check on its host shows it)';
 
 /** Any node may become master and hold a lease of its own length; no other may promote before that has run out. */
-function timeFindings(cluster: ClusterLook): readonly Finding[] {
+function timeFindings(cluster: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   const times = cluster.nodes.flatMap((node) => {
     const look = answered(node);
@@ -105,7 +105,7 @@ const shared: readonly (readonly [SettingName, (settings: ShownSettings) => stri
 /** The settings that `check` has found are those of its own flags and environment; the worker may have others. */
 export function ownWorkerFindings(
   { settings }: Pick<LoadedSettings, 'settings'>,
-  cluster: ClusterLook,
+  cluster: ClusterPoll,
 ): readonly Finding[] {
   if (settings === null) return [];
   const own = cluster.nodes.find(({ voter }) => voter.name === settings.nodeName);
@@ -129,7 +129,7 @@ export function ownWorkerFindings(
  * A new master goes by its own files, and by what the last one wished only where they say nothing. So for each other node: would it wish
  * the same by its files as by the master's?
  */
-function wishFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find(({ name }) => name === registry.master);
   if (master === undefined) return [];
   const inFiles = (master.syncWish ?? '').trim() !== '';
@@ -165,7 +165,7 @@ function spellingOf({ method, needed, members }: Wish): string {
 }
 
 /** The master pauses clients before a switchover, and the next one lets them go on. */
-function consoleFindings(cluster: ClusterLook): readonly Finding[] {
+function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
   const consoles = cluster.nodes.flatMap((node) => {
     const look = answered(node);
     if (look === null || node.voter.kind !== 'node') return [];
@@ -188,7 +188,7 @@ function consoleFindings(cluster: ClusterLook): readonly Finding[] {
 }
 
 /** Clients come with the master's place to a server that nobody has asked before whether it lets them in. */
-function clientFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const rulesOf = (name: string | null) => facts.find((one) => one.name === name)?.clientRules ?? null;
   const wanted = rulesOf(registry.master);
   if (wanted === null) return [];

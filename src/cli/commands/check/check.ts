@@ -2,7 +2,7 @@
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { classifyFailure } from '../../../postgres/failure.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
-import { type ClusterLook, lookAtCluster } from '../../cluster/cluster-poll.js';
+import { type ClusterPoll, pollCluster } from '../../cluster/cluster-poll.js';
 import { diskFindings } from '../../cluster/disk-findings.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
@@ -52,7 +52,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   });
   const hasObjects = own.schema.kind === 'extension' || own.schema.kind === 'migration';
   if (!hasObjects) await refuseOtherDatabase(session);
-  const cluster = hasObjects ? await lookAtCluster(session) : null;
+  const cluster = hasObjects ? await pollCluster(session) : null;
   const postmaster =
     settings.dataDirectory === null ? null : await postmasterHere(session, settings.dataDirectory);
   const peers = cluster === null ? { facts: [own], reach: [], failed: [] } : await askPeers(cluster);
@@ -163,7 +163,7 @@ interface Peers {
 }
 
 /** Every registered node by its own conninfo, as the workers reach it, all at the same time. */
-async function askPeers(cluster: ClusterLook): Promise<Peers> {
+async function askPeers(cluster: ClusterPoll): Promise<Peers> {
   const { nodes } = cluster;
   const answers = await Promise.all(
     nodes

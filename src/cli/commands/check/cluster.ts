@@ -1,6 +1,6 @@
 /** What must fit between the servers of a cluster: order of limits, settings, reachability, votes. Pure: looks and facts in, findings out. */
 import { formatDuration } from '../../../text/duration.js';
-import { answered, type ClusterLook } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { replayObstacles } from '../../cluster/obstacles.js';
 import { failureText } from '../../connection/failure-text.js';
@@ -14,7 +14,7 @@ import { syncFindings } from './sync.js';
 import { traceFindings } from './traces.js';
 
 export function findingsOfCluster(
-  cluster: ClusterLook,
+  cluster: ClusterPoll,
   facts: readonly ServerFacts[],
   reach: readonly Reach[],
 ): readonly Finding[] {
@@ -36,7 +36,7 @@ export function findingsOfCluster(
 }
 
 /** Peers that reach a server which this host does not make it a matter of this host alone. */
-function silentFindings(cluster: ClusterLook, reach: readonly Reach[]): readonly Finding[] {
+function silentFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   return cluster.nodes.flatMap(({ voter, look }) => {
     if (look.kind === 'answered') return [];
     const asked = reach.filter((one) => one.to === voter.name);
@@ -82,7 +82,7 @@ function versionFindings(facts: readonly ServerFacts[]): readonly Finding[] {
 }
 
 /** One stream per name, and each standby streams from the present master. */
-function streamingFindings(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find((one) => one.name === cluster.registry.master && !one.inRecovery);
   if (master === undefined) return [];
   const found: Finding[] = [];
@@ -118,7 +118,7 @@ function streamingFindings(cluster: ClusterLook, facts: readonly ServerFacts[]):
 }
 
 /** pg_keeper.node_name of each server is the name it is registered under. */
-function nameFindings(cluster: ClusterLook): readonly Finding[] {
+function nameFindings(cluster: ClusterPoll): readonly Finding[] {
   return cluster.nodes.flatMap((node) => {
     const look = answered(node);
     const { name, kind } = node.voter;
@@ -151,7 +151,7 @@ function nameFindings(cluster: ClusterLook): readonly Finding[] {
 /** No decision compares clocks; times in logs and events do. */
 const clockToleranceMs = 1000;
 
-function clockFindings(cluster: ClusterLook): readonly Finding[] {
+function clockFindings(cluster: ClusterPoll): readonly Finding[] {
   return cluster.nodes.flatMap(({ voter, look }) => {
     if (look.kind !== 'answered') return [];
     const surelyMs = Math.abs(look.clockOffsetMs) - look.roundTripMs / 2;
@@ -170,7 +170,7 @@ function clockFindings(cluster: ClusterLook): readonly Finding[] {
   });
 }
 
-function reachFindings(cluster: ClusterLook, reach: readonly Reach[]): readonly Finding[] {
+function reachFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   const silent = new Set(
     cluster.nodes.flatMap(({ voter, look }) => (look.kind === 'silent' ? [voter.name] : [])),
   );

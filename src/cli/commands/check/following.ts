@@ -9,7 +9,7 @@ import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
 import { ConninfoError, openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { classifyFailure, sqlStateOf } from '../../../postgres/failure.js';
-import { answered, type ClusterLook } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { failureText } from '../../connection/failure-text.js';
 import { openFor } from './facts.js';
@@ -39,7 +39,7 @@ interface Node {
 
 /** `here`: the node whose server is on this host; null = none, or it cannot be told. */
 export async function followingFindings(
-  cluster: ClusterLook,
+  cluster: ClusterPoll,
   here: string | null,
 ): Promise<readonly Finding[]> {
   const nodes = cluster.nodes.flatMap((node): readonly Node[] => {
@@ -180,10 +180,10 @@ function judgeGroup({ to, user, reason, isCertain }: Refusal, group: readonly Re
       `run pgkeeper check on the host of ${names} too, as the user who runs PostgreSQL`,
     );
   const text = `refuses ${names}, which would have to stream from it as ${user} if the master failed (${reason}); with synchronous replication it would not be promoted then`;
-  return about('problem', to, 'following', text, mendOf(to, user, reason, group));
+  return about('problem', to, 'following', text, fixOf(to, user, reason, group));
 }
 
-function mendOf(to: string, user: string, reason: string, group: readonly Refusal[]): string {
+function fixOf(to: string, user: string, reason: string, group: readonly Refusal[]): string {
   const names = group.map(({ from }) => from).join(', ');
   if (/pg_hba/.test(reason)) {
     const lines = group.map(({ fromHost }) => hbaLine(user, fromHost));

@@ -1,12 +1,12 @@
 /** Whether an election now would succeed. Pure. */
-import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { type Forecast, forecastOf } from '../../cluster/forecast.js';
 import { missingCommitsText } from '../../cluster/missing-commits.js';
 import type { Obstacle } from '../../cluster/obstacles.js';
 
 /** Nothing good is promised of a node about which something bad was found before. */
-export function forecastFindings(cluster: ClusterLook, found: readonly Finding[]): readonly Finding[] {
+export function forecastFindings(cluster: ClusterPoll, found: readonly Finding[]): readonly Finding[] {
   const forecast = forecastOf(cluster);
   const own = [...obstacleFindings(forecast), ...missingCommitFindings(cluster)];
   return [...own, ...verdictFindings(forecast, [...found, ...own])];
@@ -29,7 +29,7 @@ function obstacleFindings({ obstacles }: Forecast): readonly Finding[] {
     );
 }
 
-function missingCommitFindings(cluster: ClusterLook): readonly Finding[] {
+function missingCommitFindings(cluster: ClusterPoll): readonly Finding[] {
   return cluster.nodes.flatMap(({ voter: { name, kind } }) => {
     const text = kind === 'node' ? missingCommitsText(cluster, name) : null;
     const mend = `do not fail over to ${name}; its worker rewinds or copies it from the master`;

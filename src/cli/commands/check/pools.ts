@@ -5,7 +5,7 @@ import type { LoadedSettings } from '../../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../../settings/pgbouncer.js';
 import { about, type Finding } from '../../cluster/finding.js';
 
-export interface PoolLook {
+export interface PoolPoll {
   readonly ok: boolean;
   readonly text: string;
 }
@@ -14,7 +14,7 @@ function consolesOf(settings: LoadedSettings): ParsedConsoles {
   return parseConsoles(settings.values.get('pgbouncer')?.text ?? '');
 }
 
-function lookAtEach(conninfos: readonly string[]): Promise<readonly PoolLook[]> {
+function pollEach(conninfos: readonly string[]): Promise<readonly PoolPoll[]> {
   return Promise.all(
     conninfos.map(async (conninfo) => {
       const problem = await examineConsole(conninfo, 'pgkeeper');
@@ -24,11 +24,11 @@ function lookAtEach(conninfos: readonly string[]): Promise<readonly PoolLook[]> 
 }
 
 /** What is wrong with the setting itself is one answer too. */
-export async function lookAtPools(settings: LoadedSettings): Promise<readonly PoolLook[]> {
+export async function pollPools(settings: LoadedSettings): Promise<readonly PoolPoll[]> {
   const consoles = consolesOf(settings);
   return consoles.kind === 'problem'
     ? [{ ok: false, text: `pg_keeper.pgbouncer: ${consoles.message}` }]
-    : lookAtEach(consoles.conninfos);
+    : pollEach(consoles.conninfos);
 }
 
 export async function poolFindings(settings: LoadedSettings, node: string): Promise<readonly Finding[]> {
@@ -36,7 +36,7 @@ export async function poolFindings(settings: LoadedSettings, node: string): Prom
   // A setting that cannot be read is a problem of its own.
   if (consoles.kind === 'problem') return [];
   const mend = 'a switchover fails by it: mend it, or take it out of pg_keeper.pgbouncer';
-  return (await lookAtEach(consoles.conninfos)).map(({ ok, text }) =>
+  return (await pollEach(consoles.conninfos)).map(({ ok, text }) =>
     about(ok ? 'ok' : 'warning', node, 'pgbouncer', text, ok ? null : mend),
   );
 }

@@ -4,12 +4,12 @@ import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import { pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { compareRegistry } from '../../../core/model/types.js';
 import type { Neighbours } from '../../../postgres/witness.js';
-import { answered, type ClusterLook, workerStateOf } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll, workerStateOf } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { mixedQuorum } from '../../cluster/quorum.js';
 import { statusOf } from '../status.js';
 
-export function findingsOfQuorum(cluster: ClusterLook): readonly Finding[] {
+export function findingsOfQuorum(cluster: ClusterPoll): readonly Finding[] {
   return [
     ...workerFindings(cluster),
     ...plannedFindings(cluster),
@@ -18,7 +18,7 @@ export function findingsOfQuorum(cluster: ClusterLook): readonly Finding[] {
   ];
 }
 
-function workerFindings(cluster: ClusterLook): readonly Finding[] {
+function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   for (const node of cluster.nodes) {
     const look = answered(node);
@@ -57,7 +57,7 @@ function workerFindings(cluster: ClusterLook): readonly Finding[] {
 }
 
 /** What was planned and not ended yet. */
-function plannedFindings({ registry }: ClusterLook): readonly Finding[] {
+function plannedFindings({ registry }: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   if (pauseOf(registry) !== null)
     found.push(
@@ -85,7 +85,7 @@ function plannedFindings({ registry }: ClusterLook): readonly Finding[] {
 }
 
 /** Is each witness the server that was added, and does it keep the present row? */
-function witnessFindings(cluster: ClusterLook): readonly Finding[] {
+function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   return cluster.nodes.flatMap((node) => {
     const look = answered(node);
@@ -132,7 +132,7 @@ function witnessFindings(cluster: ClusterLook): readonly Finding[] {
 
 /** A copy of this cluster takes the lock from it; another cluster with the same role can read this one's conninfos. */
 function neighbourFindings(
-  { registry }: ClusterLook,
+  { registry }: ClusterPoll,
   witness: string,
   neighbours: Neighbours | undefined,
 ): readonly Finding[] {
@@ -166,7 +166,7 @@ function neighbourFindings(
   return found;
 }
 
-function quorumFindings(cluster: ClusterLook): readonly Finding[] {
+function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
   const { quorum, master } = statusOf(cluster);
   const { voters } = cluster.registry;
   const mixed = mixedQuorum(cluster);

@@ -1,10 +1,10 @@
 /** Does node_info say the same as the row by which the workers decide? It does not after an edit that its trigger did not see or let through. Pure. */
-import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 
 const edit = 'SET pg_keeper.edit_node_info = on;';
 
-export function registryFindings({ registry, registered }: ClusterLook): readonly Finding[] {
+export function registryFindings({ registry, registered }: ClusterPoll): readonly Finding[] {
   const { master } = registry;
   const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
   const found: Finding[] = [];

@@ -4,7 +4,7 @@ import type { LoadedSettings } from '../../../settings/load.js';
 import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
-import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import type { Finding } from '../../cluster/finding.js';
 import { counted, tableLines, wrapped } from '../../terminal/output.js';
 import { addressText, type ServerFacts } from './facts.js';
@@ -12,7 +12,7 @@ import { addressText, type ServerFacts } from './facts.js';
 export interface Report {
   readonly settings: LoadedSettings;
   readonly servers: readonly ServerFacts[];
-  readonly cluster: ClusterLook | null;
+  readonly cluster: ClusterPoll | null;
   readonly findings: readonly Finding[];
 }
 
@@ -65,11 +65,11 @@ function findingLines(findings: readonly Finding[]): readonly string[] {
   const others = findings.filter((finding) => finding.level !== 'ok');
   return [...fine, ...others].flatMap(({ level, text, mend }) => [
     `  ${marks[level]}${wrapped(text, '          ')}`,
-    ...(level === 'ok' || mend === null ? [] : mendLines(mend)),
+    ...(level === 'ok' || mend === null ? [] : fixLines(mend)),
   ]);
 }
 
-function mendLines(mend: string): readonly string[] {
+function fixLines(mend: string): readonly string[] {
   const [first = '', ...commands] = mend.split('\n');
   const indent = ' '.repeat(13);
   return [`          -> ${wrapped(first, indent)}`, ...commands.map((command) => indent + command)];

@@ -1,11 +1,11 @@
 /** The keeper's replication slots: what they may cost each server, whether there is room for them, and which are lost. Pure: looks and facts in, findings out. */
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
-import { answered, type ClusterLook, settingsOfNode } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { counted } from '../../terminal/output.js';
 import { type ServerFacts, settingOf } from './facts.js';
 
-export function slotFindings(cluster: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
   return nodes.flatMap((node) => {
     const look = answered(node);
@@ -42,7 +42,7 @@ function strandedFindings(server: ServerFacts): readonly Finding[] {
 }
 
 /** A slot takes one connection at a time; without one, two of the same standby count as two standbys (P42). */
-function slotlessFindings({ registry }: ClusterLook, server: ServerFacts): readonly Finding[] {
+function slotlessFindings({ registry }: ClusterPoll, server: ServerFacts): readonly Finding[] {
   if (registry.syncWished < 2) return [];
   return [
     about(

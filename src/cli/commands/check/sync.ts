@@ -2,13 +2,13 @@
 
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import type { Registry } from '../../../core/model/types.js';
-import { answered, type ClusterLook, syncOf } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll, syncOf } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { heldCommitsOf } from '../../cluster/held-commits.js';
 import { tooFewSync } from '../../cluster/sync-set.js';
 import { counted } from '../../terminal/output.js';
 
-export function syncFindings(cluster: ClusterLook): readonly Finding[] {
+export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   const held = heldCommitsOf(cluster);
   if (held.length > 0) return held.map(({ text, mend }) => about('problem', null, 'sync', text, mend));
@@ -81,7 +81,7 @@ function setNames(names: string): string {
 }
 
 /** Names that the server goes by, and the registry does not yet, are a wish all the same. */
-function isLeftOff(cluster: ClusterLook): boolean {
+function isLeftOff(cluster: ClusterPoll): boolean {
   const { registry, nodes } = cluster;
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
   const isSet = master === undefined || master.inRecovery || master.names !== '';

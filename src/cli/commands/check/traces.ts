@@ -7,11 +7,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { shownNameLength } from '../../../core/formats/worker-names.js';
 import type { Voter } from '../../../core/model/types.js';
-import type { ClusterLook } from '../../cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
 
-export function traceFindings({ registry }: ClusterLook, facts: readonly ServerFacts[]): readonly Finding[] {
+export function traceFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
   const found = nodes.flatMap((node) => likeAddressFindings(node, nodes));
   if (registry.syncWished > 0) return found;

@@ -19,7 +19,7 @@ import { refused } from './target.js';
 
 const boundMs = 10_000;
 /** The slot follows the copy, so that the disk there holds no more than it must. */
-const tendEveryMs = 5000;
+const maintainEveryMs = 5000;
 
 const makeSql = `select pg_create_physical_replication_slot('pgkeeper_clone_' || pg_backend_pid(), true, true)`;
 /** An error would end the slot: nothing is moved back. */
@@ -76,7 +76,7 @@ export class KeptWal {
         (error: unknown) => this.#tell(error),
       );
       if (!this.#ended) this.#goOn();
-    }, tendEveryMs);
+    }, maintainEveryMs);
   }
 
   #tell(error: unknown): void {

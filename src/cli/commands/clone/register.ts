@@ -178,7 +178,7 @@ function start({ target, binDirectory }: RegisterRequest): Promise<void> {
   return control.start(startBoundMs);
 }
 
-interface RegistryLook {
+interface RegistryPoll {
   readonly masterConninfo: string;
   /** Of the new standby, where its name is registered already. */
   readonly own: string | null;
@@ -187,7 +187,7 @@ interface RegistryLook {
 /** There is no such table or schema, or this role may not read it. */
 const unreadable: ReadonlySet<unknown> = new Set(['42P01', '3F000', '42501']);
 
-async function registryOf(client: pg.Client, name: string): Promise<RegistryLook> {
+async function registryOf(client: pg.Client, name: string): Promise<RegistryPoll> {
   const { rows } = await client
     .query<{ name: string; conninfo: string; is_master: boolean }>(
       'select name, conninfo, is_master from pgkeeper.node_info',
@@ -209,7 +209,7 @@ async function registryOf(client: pg.Client, name: string): Promise<RegistryLook
 }
 
 /** As the master is reached, with this node's address in its place. */
-function conninfoFrom({ masterConninfo }: RegistryLook, address: string | null, target: CloneTarget): string {
+function conninfoFrom({ masterConninfo }: RegistryPoll, address: string | null, target: CloneTarget): string {
   const directory = readDataDirectory(target.dataDirectory);
   const port = keywordOf(typeof directory === 'string' ? '' : localConninfo(directory), 'port');
   if (address === null || port === undefined) throw unknownAddress();

@@ -41,7 +41,7 @@ async function look(client: pg.Client): Promise<Past> {
 }
 
 /** A CommandFailure with the exit code for it where that server does not answer. */
-export async function sourceLook(source: string): Promise<Past> {
+export async function pollSource(source: string): Promise<Past> {
   const { client } = await connect(source);
   try {
     return await look(client);

@@ -34,7 +34,7 @@ import { printJson, say } from '../../terminal/output.js';
 import { replayOf } from '../clone/streaming.js';
 import { refused } from '../clone/target.js';
 import { timeoutOf } from '../nodes.js';
-import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, sourceLook, streamsUnder } from './polls.js';
+import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
 
 export interface RejoinOptions {
   readonly from?: string;
@@ -55,7 +55,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
     ]);
   await refuseWritable(settings, dataDirectory);
   const source = await sourceOf(settings, dataDirectory, options);
-  const theirs = await sourceLook(source);
+  const theirs = await pollSource(source);
   refuseForeign(dataDirectory, theirs);
   const notes: Note[] = [];
   const onNote = (note: Note) => {
@@ -108,7 +108,7 @@ async function streamingFrom(
   // Whatever cannot be found out here is told by the steps that come then.
   try {
     const source = await sourceOf(settings, dataDirectory, options);
-    const [ours, theirs] = await Promise.all([sourceLook(settings.ownConninfo), sourceLook(source)]);
+    const [ours, theirs] = await Promise.all([pollSource(settings.ownConninfo), pollSource(source)]);
     if (!isInPlace(ours.observation, theirs.observation)) return null;
     return (await streamsUnder(source, settings.nodeName, 0)) ? source : null;
   } catch {
@@ -154,7 +154,7 @@ async function refuseWritable(settings: Settings, dataDirectory: string): Promis
   // An earlier run of this command has started it.
   if (await comesUpFenced(settings.ownConninfo, dataDirectory))
     return say('the server replays its WAL, which may take long; this goes on when it is done');
-  const own = await sourceLook(settings.ownConninfo).catch(() => null);
+  const own = await pollSource(settings.ownConninfo).catch(() => null);
   if (own?.observation.inRecovery === true) return;
   throw refused(
     own === null
@@ -274,7 +274,7 @@ async function isOnOtherHistory(
     timeoutMs,
   });
   // Asked after it: what streams from there is never ahead of it then.
-  const { observation: theirs } = await sourceLook(source);
+  const { observation: theirs } = await pollSource(source);
   // A master that kept its place has no ballot of that epoch, nor has who streamed from it all the while.
   const [own, other] = [ours.registry?.epoch ?? 0, theirs.registry?.epoch ?? Number.POSITIVE_INFINITY];
   if (own > other) throw refused(`this node has epoch ${own}, and that server is master of epoch ${other}`);

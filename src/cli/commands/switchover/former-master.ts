@@ -19,11 +19,11 @@ export interface Return {
 }
 
 const longestMs = 10_000;
-const lookEveryMs = 100;
+const pollEveryMs = 100;
 const answerMs = 2000;
 
 /** The status of the receiver is hidden from a role without pg_monitor; that there is one is not. */
-const lookSql = `select pg_is_in_recovery() as standby,
+const pollSql = `select pg_is_in_recovery() as standby,
   exists (select from pg_stat_wal_receiver where coalesce(status, 'streaming') = 'streaming') as streams`;
 
 export async function untilBack({ name, conninfo }: FormerMaster, boundMs: number): Promise<Return> {
@@ -33,7 +33,7 @@ export async function untilBack({ name, conninfo }: FormerMaster, boundMs: numbe
     const seen = await lookAt(conninfo);
     if (seen === null || waited() > Math.min(boundMs, longestMs))
       return { name, back: seen === null, waitedMs: waited(), seen: seen ?? '' };
-    await delay(lookEveryMs);
+    await delay(pollEveryMs);
   }
 }
 
@@ -44,7 +44,7 @@ async function lookAt(conninfo: string): Promise<string | null> {
       conninfo,
       { applicationName: 'pgkeeper', connectTimeoutMs: answerMs },
       async (client) => {
-        const { rows } = await queryWithDeadline(client, lookSql, [], answerMs);
+        const { rows } = await queryWithDeadline(client, pollSql, [], answerMs);
         const row = rows[0] as { readonly standby: boolean; readonly streams: boolean } | undefined;
         if (row?.standby !== true) return 'its server is no standby';
         return row.streams ? null : 'its server is a standby that does not stream yet';

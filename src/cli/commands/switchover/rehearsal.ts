@@ -6,9 +6,9 @@ import { type SwitchoverCheck, switchoverChecks } from '../../../core/switchover
 import { loadSettings } from '../../../settings/load.js';
 import {
   answered,
-  type ClusterLook,
+  type ClusterPoll,
   heldByMaster,
-  lookAtCluster,
+  pollCluster,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
 import { quorumOf } from '../../cluster/quorum.js';
@@ -19,7 +19,7 @@ import { loadRequestOf } from '../../connection/settings-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson } from '../../terminal/output.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
-import { lookAtPools } from '../check/pools.js';
+import { pollPools } from '../check/pools.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -34,13 +34,13 @@ interface Rehearsal {
 }
 
 export async function rehearse(target: string | null, options: SwitchoverOptions): Promise<ExitCode> {
-  const cluster = await withSession(conninfoOf(options), lookAtCluster);
+  const cluster = await withSession(conninfoOf(options), pollCluster);
   if (cluster === null)
     throw new CommandFailure(exitCodes.refused, 'no node is registered', [
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
   if (target !== null) refuseTarget(cluster.registry, target);
-  const pools = await lookAtPools(await loadSettings(loadRequestOf(options)));
+  const pools = await pollPools(await loadSettings(loadRequestOf(options)));
   const judged = rehearsalOf(cluster, target);
   const result: Rehearsal = {
     ...judged,
@@ -66,7 +66,7 @@ function refuseTarget(registry: Registry, target: string): void {
     ]);
 }
 
-export function rehearsalOf(cluster: ClusterLook, target: string | null): Rehearsal {
+export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehearsal {
   const { registry } = cluster;
   const masterNode = cluster.nodes.find(({ voter }) => voter.name === registry.master);
   const master = answered(masterNode)?.observation;
@@ -126,7 +126,7 @@ export function rehearsalOf(cluster: ClusterLook, target: string | null): Rehear
 }
 
 /** As the worker chooses: members of R, priority, seqno. */
-function bestOf({ registry, nodes }: ClusterLook, names: readonly string[]): string | null {
+function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
   const rankOf = (name: string) => {
     const node = nodes.find(({ voter }) => voter.name === name);
     const setting = answered(node)?.observation.priority ?? 0;
