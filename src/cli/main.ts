@@ -1,4 +1,4 @@
-/** Reads the command line, runs one command, turns every ending into an exit code. Loaded by pgkeeper.ts. */
+/** Parses the command line, runs one command and turns its outcome into an exit code. See pgkeeper.ts. */
 import { Command, CommanderError } from 'commander';
 import { maskConninfo } from '../core/formats/conninfo.js';
 import { ConninfoError } from '../postgres/failure.js';
@@ -21,7 +21,7 @@ function programOf(finish: (code: ExitCode) => void): Command {
   return program;
 }
 
-/** commander's own shows everything, and no error, where it does not know the command. */
+/** Replaces commander's help command, which does not report an unknown command as an error. */
 function addHelp(program: Command): void {
   program
     .command('help')
@@ -35,7 +35,7 @@ function addHelp(program: Command): void {
     });
 }
 
-/** How a command ended badly, in words on stderr. */
+/** Prints the error on stderr and returns the exit code for it. */
 function report(error: unknown): ExitCode {
   if (error instanceof CommanderError) {
     const isHelp = error.exitCode === 0;
@@ -52,7 +52,7 @@ function report(error: unknown): ExitCode {
   return error instanceof ConninfoError ? exitCodes.usage : exitCodes.failed;
 }
 
-/** Output into a pipe whose reader has gone is no failure. */
+/** A closed pipe, as in `pgkeeper events | head`, is not a failure. */
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(exitCodes.done);
 });
@@ -67,5 +67,5 @@ try {
 }
 process.exitCode = exitCode;
 await untilRead();
-// A socket that is slow to close must not keep a finished command.
+// A socket that is slow to close must not keep the process alive.
 setTimeout(() => process.exit(exitCode), 200).unref();

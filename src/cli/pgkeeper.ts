@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * Entry of the program. On a Node.js that is too old it ends here, before anything is loaded that needs a newer one: some commands
- * would begin there and break in the middle. So nothing is imported but by the last line.
+ * The entry point. It refuses a Node.js that is too old, on which some commands would fail halfway. The check
+ * must run before any other module is loaded, so this file has no static imports.
  */
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 

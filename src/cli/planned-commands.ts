@@ -1,4 +1,4 @@
-/** The commands of planned work: name, arguments and options, as in program.ts. */
+/** Declares the commands for planned work: their names, arguments and options. See program.ts. */
 import type { Command } from 'commander';
 import { addConnectionOptions } from './connection/connection-options.js';
 import type { Finish } from './terminal/exit-codes.js';

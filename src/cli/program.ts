@@ -1,6 +1,6 @@
 /**
- * Every command: its name, arguments and options. What it does is in a file of its own, loaded only when it runs, so that
- * `pgkeeper --version` is not slowed down by what it does not need.
+ * Declares every command: its name, arguments and options. Each implementation is imported only when its
+ * command runs, which keeps startup fast.
  */
 
 import type { Command } from 'commander';
@@ -41,7 +41,7 @@ function addWorker(program: Command, finish: Finish): void {
     });
 }
 
-/** Not for people: the worker of a master starts it. */
+/** An internal command, which the master's worker starts. */
 function addGuard(program: Command, finish: Finish): void {
   program
     .command('guard', { hidden: true })
@@ -53,7 +53,7 @@ function addGuard(program: Command, finish: Finish): void {
     });
 }
 
-/** For the unit of a server, before it starts. */
+/** The server's systemd unit runs this command before it starts the server. */
 function addFenceAfterBoot(program: Command, finish: Finish): void {
   program
     .command('fence-after-boot')

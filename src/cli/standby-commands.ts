@@ -6,7 +6,7 @@ import { CommandFailure, exitCodes, type Finish } from './terminal/exit-codes.js
 
 const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
 
-/** Both are one option to commander, which would take the last one. */
+/** Refuses --slot together with --no-slot. commander treats them as one option and would keep the last. */
 function slotOrNone(value: string | false, before: string | false | undefined): string | false {
   if (before !== undefined && (before === false) !== (value === false))
     throw new CommandFailure(exitCodes.usage, '--slot and --no-slot contradict each other: give one of them');
@@ -60,7 +60,7 @@ export function addClone(program: Command, finish: Finish): void {
     });
 }
 
-/** The rest is for the worker. */
+/** The settings that rejoin uses. All others matter only to the worker. */
 const settingsOfRejoin = [
   'node_name',
   'data_directory',

@@ -1,6 +1,6 @@
 /**
- * `pgkeeper demo`: a real cluster in a temporary folder, a client that writes all the time, the master killed, and what
- * became of it. Leaves nothing behind, however it ends.
+ * `pgkeeper demo`: starts a real cluster in a temporary folder, kills the master while a client writes, and
+ * reports the failover. It removes the cluster however it ends.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -116,7 +116,7 @@ function report(failover: Failover, acknowledged: number, lost: number, back: st
   print(`${oldMaster.name}: ${back ?? 'standby again'}`);
 }
 
-/** The count is shown while it grows on a terminal only. */
+/** Lets the client write for `forMs`. On a terminal, shows the growing row count. */
 async function watchWriting(writer: Writer, progress: Progress, forMs: number): Promise<void> {
   const end = performance.now() + forMs;
   while (performance.now() < end) {
@@ -155,7 +155,9 @@ async function keepRunning(cluster: TestCluster): Promise<void> {
   await new Promise(() => setInterval(() => undefined, 60_000));
 }
 
-/** As it is called from anywhere: after `npm run demo` in a fresh clone no shell finds a `pgkeeper`. */
+/**
+ * The full command that runs this program. After `npm run demo` in a clone, `pgkeeper` is not on the PATH.
+ */
 function ownProgram(): string {
   const path = shellWord(process.argv[1] ?? 'pgkeeper');
   return path.includes('.js') ? `node ${path}` : path;
@@ -185,7 +187,7 @@ function planOf(options: DemoOptions): Plan {
       firstPort,
     };
   } catch (error) {
-    // What was given on the command line is wrong there; that there is no PostgreSQL is not.
+    // A wrong --bin is a usage error. A host without PostgreSQL is an ordinary failure.
     throw new CommandFailure(
       options.bin === undefined ? exitCodes.failed : exitCodes.usage,
       messageOf(error),
@@ -204,7 +206,7 @@ function numberOf(flag: string, text: string, least: number, most: number, why: 
   );
 }
 
-/** Signals, a closed pipe, the end of the parent, an uncaught error: whatever ends this process takes the cluster with it. */
+/** Removes the cluster when this process ends: by a signal, a closed pipe, its parent's exit or an error. */
 function removeAtExit(cluster: TestCluster): () => void {
   const removeNow = () => cluster.removeNow();
   const onSignal = (signal: NodeJS.Signals) => {
@@ -213,7 +215,8 @@ function removeAtExit(cluster: TestCluster): () => void {
     process.exit(exitCodes.failed);
   };
   const onPipe = () => process.exit(exitCodes.failed);
-  // Only where it was started with a channel, by `npm run demo`: nobody would know of a cluster that lives on.
+  // Fires only under `npm run demo`, which opens an IPC channel. Without its parent the cluster would run on
+  // unnoticed.
   const onOrphaned = () => {
     cluster.removeNow();
     process.exit(exitCodes.failed);
@@ -230,7 +233,7 @@ function removeAtExit(cluster: TestCluster): () => void {
   };
 }
 
-/** Steps with the time since the start; on a terminal a live line below them. */
+/** Prints each step with the elapsed time. On a terminal it keeps a live status line below the steps. */
 class Progress {
   readonly #startedAt = performance.now();
   readonly #isTerminal = process.stdout.isTTY === true;

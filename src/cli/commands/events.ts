@@ -1,6 +1,6 @@
 /**
- * `pgkeeper events`: what happened, when, to which node and why. With --follow until interrupted: on the master NOTIFY makes
- * the next read sooner, on a standby (where nobody can listen) it is read at intervals.
+ * `pgkeeper events`: prints the event log. With --follow it polls for new events until interrupted. On the
+ * master, NOTIFY triggers the next poll early. A standby does not allow LISTEN.
  */
 import type pg from 'pg';
 import { queryWithDeadline } from '../../postgres/connect.js';
@@ -44,13 +44,13 @@ export async function runEvents(options: EventsOptions): Promise<ExitCode> {
   return exitCodes.done;
 }
 
-/** A node that was removed has events still; a name that nothing knows is a slip. */
+/** Refuses an unknown node name. The name of a removed node is accepted as long as it has events. */
 async function refuseStranger(client: pg.Client, node: string | undefined): Promise<void> {
   if (node === undefined) return;
   try {
     const told = await client.query('select from pgkeeper.events where node = $1 limit 1', [node]);
     if (told.rows.length > 0) return;
-    // The view, since who may read events may not read the table of the witnesses.
+    // Use the view, because a role that may read events need not have access to the table of witnesses.
     const { rows } = await client.query<{ name: string }>('select name from pgkeeper.status');
     const names = rows.map(({ name }) => name);
     if (names.includes(node)) return;
@@ -66,7 +66,9 @@ async function refuseStranger(client: pg.Client, node: string | undefined): Prom
 
 const columns = 'select id::text, at, epoch::text, node, code, sentence, details from pgkeeper.events';
 
-/** The newest ones, in the order in which things happened: a worker without a master has reported them later. */
+/**
+ * Returns the newest events, sorted by time and not by id. A worker without a master stores its events late.
+ */
 async function lastEvents(client: pg.Client, options: EventsOptions): Promise<readonly EventRow[]> {
   try {
     const { rows } = await client.query<EventRow>(
@@ -89,7 +91,10 @@ function lineOf(row: EventRow): string {
   return `${row.at.toISOString()}  epoch ${row.epoch}  ${row.node}  ${row.code}: ${sentence}`;
 }
 
-/** Numbers are given when a row is written, not when it is committed: rows may appear a little behind the last one. */
+/**
+ * How many ids before the newest are read again. An id is assigned at insert, not at commit, so a lower id
+ * can become visible after a higher one.
+ */
 const lookBack = 200;
 const pollMs = 1000;
 
@@ -112,7 +117,7 @@ class Follower {
     this.#wake();
   }
 
-  /** The first failure to connect ends the command; a lost connection later is taken up again. */
+  /** A failure before the first read ends the command. After that, it reconnects. */
   async run(): Promise<void> {
     while (!this.#stopped) {
       try {

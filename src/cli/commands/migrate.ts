@@ -1,4 +1,4 @@
-/** `pgkeeper migrate`: installs the objects on a master whose file system is out of reach, or takes them away. */
+/** `pgkeeper migrate`: installs or removes the SQL objects. It needs no extension files on the master. */
 import { clientConfigOf } from '../../postgres/connect.js';
 import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/migrations.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
@@ -15,7 +15,7 @@ export interface MigrateOptions extends ConnectionOptions {
 }
 
 export async function runMigrate(options: MigrateOptions): Promise<ExitCode> {
-  // Of several hosts, the one that libpq would choose.
+  // If several hosts are given, use the one that libpq would choose.
   const conninfo = await withSession(conninfoOf(options), async (session) => session.conninfo);
   const connection = await clientConfigOf(conninfo, {
     applicationName: 'pgkeeper migrate',
@@ -31,7 +31,10 @@ export async function runMigrate(options: MigrateOptions): Promise<ExitCode> {
   return report(outcome, options);
 }
 
-/** With the registry its nodes lose their failover, and its events are gone for good. A script has nobody to ask, and means it. */
+/**
+ * Asks before the registry is removed, because that ends automatic failover and deletes all events. Without a
+ * terminal it does not ask: a script is assumed to mean it.
+ */
 function confirmed({ yes }: MigrateOptions): (nodes: readonly string[]) => Promise<void> {
   return async (nodes) => {
     const [first] = nodes;

@@ -1,6 +1,6 @@
 /**
- * `pgkeeper maintenance NODE on|off` and `priority NODE N`: thin covers of set_maintenance and set_priority. Before work on a node
- * it is said whether the others are a majority without it.
+ * `pgkeeper maintenance` and `pgkeeper priority`: thin wrappers around set_maintenance and set_priority.
+ * `maintenance NODE on` also warns if the master lacks votes that it may need while that node is down.
  */
 import { neededOf } from '../../core/lease/lease.js';
 import { type ClusterPoll, heldByMaster, pollCluster } from '../cluster/cluster-poll.js';
@@ -43,13 +43,13 @@ export async function runMaintenance(
   return exitCodes.done;
 }
 
-/** It is set by then: a look that fails is no failure of the command. */
+/** Maintenance is already on at this point, so a failed poll does not fail the command. */
 async function votesWarning(session: Session, node: string): Promise<string | null> {
   const cluster = await pollCluster(session).catch(() => null);
   return cluster === null ? null : missingVotes(cluster, node);
 }
 
-/** What is to be known before `node` is stopped, where the master does not hold the vote of another voter. Null = it holds them all. */
+/** The warning to give before `node` is stopped. Null if the master holds the votes of all other voters. */
 export function missingVotes(cluster: ClusterPoll, node: string): string | null {
   const { voters, master } = cluster.registry;
   const heldVotes = heldByMaster(cluster);

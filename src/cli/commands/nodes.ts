@@ -1,6 +1,7 @@
 /**
- * `pgkeeper add-node`, `del-node`, `add-witness`, `del-witness`: the registry's functions, then the wait until the master's
- * worker has taken the change in: from that moment the node or witness votes, or no longer does.
+ * `pgkeeper add-node`, `del-node`, `add-witness` and `del-witness`. Each calls the registry's function, and
+ * then waits until the master's worker has changed the voters. Only then does the node or witness gain or
+ * lose its vote.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -47,7 +48,7 @@ export async function runAdd(
     throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
   const timeoutMs = timeoutOf(options);
   return onMaster(conninfoOf(options), async ({ client }) => {
-    // It says so when it has to wait.
+    // The function sends a NOTICE when it has to wait.
     client.on('notice', ({ message }) => say(message ?? ''));
     await call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, conninfo]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
@@ -104,14 +105,14 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
   });
 }
 
-/** The voter is removed by then: a look that fails is no failure of the command. */
+/** The voter is already removed at this point, so a failed poll does not fail the command. */
 async function warnOfTwoNodes(session: Session): Promise<void> {
   const cluster = await pollCluster(session).catch(() => null);
   const text = cluster === null ? null : twoNodesText(cluster);
   if (text !== null) say(`warning: ${text} (pgkeeper add-witness NAME CONNINFO)`);
 }
 
-/** Nodes and witnesses share their names, and each kind has a command of its own. */
+/** Points to the other del- command if the name belongs to the other kind of voter. */
 async function otherKindHint(client: pg.Client, other: VoterKind, name: string | undefined): Promise<string> {
   const { rows } = await client.query(`select from pgkeeper.${other}_info where name = $1`, [name]);
   if (rows.length > 0) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
@@ -148,10 +149,13 @@ async function nameOf(client: pg.Client, seqno: number): Promise<string | undefi
 export type Waited = 'done' | 'no-worker' | 'timeout' | 'not-waited';
 
 const pollMs = 50;
-/** A worker that runs shows itself within this time; else nobody will take the change in. */
+/** A running worker is visible within this time. If none is, nothing will apply the change. */
 const workerBoundMs = 2000;
 
-/** The master's worker changes the voters one at a time; it shows by its session on its own server, in a name cut at 63 bytes. */
+/**
+ * Waits until the master's worker, which changes one voter at a time, has added or removed this one. The
+ * worker is recognised by the application_name of its local session, which PostgreSQL cuts at 63 bytes.
+ */
 export async function waitForVote(
   client: pg.Client,
   node: string,

@@ -1,4 +1,7 @@
-/** `pgkeeper pause` and `resume`: the functions, then the wait until every worker that is seen goes by it. */
+/**
+ * `pgkeeper pause` and `resume`. Each calls its SQL function. `pause` then waits until a majority of the
+ * voters has stored the pause, and `resume` until the newest cluster state has none.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { pauseOf } from '../../core/model/plan.js';
@@ -37,7 +40,9 @@ async function call(client: pg.Client, statement: string, values: readonly unkno
   }
 }
 
-/** In force once a majority has the row: from then on every election meets it. */
+/**
+ * Counts the voters that have stored the pause. It is in force on a majority: every election then sees it.
+ */
 async function knownTo(session: Session): Promise<{ readonly knows: number; readonly voters: number }> {
   const cluster = await pollCluster(session);
   if (cluster === null) return { knows: 0, voters: 0 };
@@ -95,7 +100,10 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
   });
 }
 
-/** By the newest row anywhere. The server of this session may be started anew meanwhile: whoever must be rewound is. */
+/**
+ * Checks the newest cluster state on any node. Reconnects if the poll fails, because this session's server
+ * may be restarted for a rewind when the pause ends.
+ */
 async function isOver(session: Session): Promise<boolean> {
   const look = async (of: Session) => {
     const cluster = await pollCluster(of);

@@ -38,7 +38,7 @@ const securityKeywords = [
   'require_auth',
 ] as const;
 
-/** User, database and TLS options are those this command itself connected with; addresses are the registry's. */
+/** Takes the addresses from the registry, and the user, database and TLS options from this session. */
 async function uriFor(session: Session, options: UriOptions): Promise<string> {
   const places = await placesOf(session);
   const target = targetOf(session.conninfo);
@@ -62,7 +62,7 @@ function passwordOf({ conninfo }: Session): string {
   return password;
 }
 
-/** The master first: a client then finds it at its first try. */
+/** Lists the master first, so that a client finds it at the first attempt. */
 async function placesOf({ client }: Session): Promise<readonly Place[]> {
   const { rows } = await client
     .query<{ name: string; conninfo: string }>(

@@ -1,6 +1,6 @@
 /**
- * psql's connection flags -> conninfo, with psql's rules: -d may be a conninfo or URI, whose keywords count more than the
- * flags. Nothing is connected here (session.ts), so that asking for help loads no driver.
+ * Turns psql's connection flags into a conninfo. As in psql, -d may be a conninfo or URI, whose keywords
+ * override the flags. Connecting is left to session.ts, so that --help does not load the driver.
  */
 import type { Command } from 'commander';
 import {
@@ -33,12 +33,12 @@ export function addConnectionOptions(command: Command): Command {
     .hook('preAction', async (self) => {
       if (self.opts()['password'] !== true) return;
       const { promptForPassword } = await import('../terminal/password-prompt.js');
-      // As a variable it also serves the sessions to the other nodes, and a password in -d still wins.
+      // PGPASSWORD also applies to the sessions to other nodes, and a password in -d still wins.
       process.env['PGPASSWORD'] = await promptForPassword();
     });
 }
 
-/** '' = nothing given: libpq's defaults. */
+/** Returns '' if no flag was given, which means libpq's defaults. */
 export function conninfoOf(options: ConnectionOptions): string {
   return typedConninfo(joined(options));
 }
@@ -61,8 +61,8 @@ function joined(options: ConnectionOptions): string {
 }
 
 /**
- * For a server or worker, which sees neither this command's environment nor its service file: with the
- * keywords of the service, and with PGPASSWORD where there is no other password.
+ * Makes a conninfo usable by a server or worker, which sees neither this command's environment nor its
+ * service file. Expands the service, and adds PGPASSWORD if the conninfo has no password.
  */
 export function withOwnPassword(conninfo: string): string {
   const { PGPASSWORD: password } = process.env;

@@ -1,4 +1,4 @@
-/** The driver's and the network's words for a failed connection -> an operator's. Other messages stay as they are. */
+/** Rewords network errors of a failed connection for the operator. Other messages pass unchanged. */
 import { type Failure, isSilence } from '../../postgres/failure.js';
 
 export function failureText({ kind, message }: Failure): string {

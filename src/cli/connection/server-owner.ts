@@ -1,6 +1,6 @@
 /**
- * Who runs the server. A command that is run as root without a role asks for a role "root", which hardly any cluster has: the
- * user that owns the server is meant.
+ * Hints for a command that was run as the wrong OS user. Run as root without -U, a command connects as the
+ * role "root", which few clusters have. It should run as the user that owns the server.
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { textOf } from '../../process/text-of.js';
 
 const usualOwner = 'postgres';
 
-/** As sudo takes it: a name, or #NUMBER where /etc/passwd has none. */
+/** The user as sudo expects it: a name, or #UID if /etc/passwd has no entry. */
 export function userNameOf(uid: number, passwd = textOf('/etc/passwd')): string {
   const line = passwd.split('\n').find((one) => one.split(':')[2] === String(uid));
   return line?.split(':')[0] ?? `'#${uid}'`;
@@ -27,7 +27,10 @@ export interface Place {
   readonly port: number;
 }
 
-/** By the data directory, else by the socket, which the server has made; root owns neither where PostgreSQL runs. */
+/**
+ * The owner of the data directory, or else of the server's socket. Root is skipped, because PostgreSQL never
+ * runs as root.
+ */
 export function serverOwner(dataDirectory: string | null, { host, port }: Place): string {
   const socket = host.startsWith('/') ? join(host, `.s.PGSQL.${port}`) : null;
   const uid = [dataDirectory, socket]
@@ -36,7 +39,7 @@ export function serverOwner(dataDirectory: string | null, { host, port }: Place)
   return uid === undefined || uid === null ? usualOwner : userNameOf(uid);
 }
 
-/** For a server that lets "root" not in. `own` is who runs this command. Null where that is not the matter. */
+/** The hint for a refused login of root as the role "root", or else null. `own` describes this process. */
 export function ownerHint(
   place: Place & { readonly user: string },
   dataDirectory: string | null,
@@ -46,7 +49,7 @@ export function ownerHint(
   return `You are root. Run it as the user that owns the server: sudo -u ${serverOwner(dataDirectory, place)} pgkeeper ${own.command} ...; or give a role with -U.`;
 }
 
-/** For a data directory that is another user's, who alone may read it. Null where it is one's own, or root asks. */
+/** The hint for a data directory that another user owns. Null if the caller owns it or is root. */
 export function strangersHint(
   dataDirectory: string | undefined,
   own: { readonly uid: number | undefined; readonly command: string },
@@ -57,7 +60,7 @@ export function strangersHint(
   return `It belongs to another user. Run this as the user that owns the server: sudo -u ${user} pgkeeper ${own.command} ...`;
 }
 
-/** Who runs this command, and which. */
+/** The uid of this process and the name of the command that it runs. */
 export function ownCall(): { readonly uid: number | undefined; readonly command: string } {
   return { uid: process.getuid?.(), command: process.argv[2] ?? '' };
 }

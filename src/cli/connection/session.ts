@@ -1,4 +1,4 @@
-/** conninfo -> a session for one command, with libpq's rules for several hosts; failures in words with advice. */
+/** Opens a command's session, with libpq's rules for multiple hosts. Explains failures and gives advice. */
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost, listOf, replicationProblem } from '../../core/formats/conninfo-rules.js';
@@ -9,7 +9,7 @@ import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { failureText } from './failure-text.js';
 import { ownCall, ownerHint } from './server-owner.js';
 
-/** None for a conninfo that cannot be used: the attempt to connect says why. */
+/** Returns no keywords for an invalid conninfo. The connection attempt reports the problem. */
 function keywordsOf(conninfo: string): Keywords {
   try {
     return resolveKeywords(conninfo);
@@ -26,7 +26,7 @@ export function hostsOf(conninfo: string): readonly string[] {
   );
   const places = addresses.length > 1 ? addresses : hosts;
   if (places.length < 2) return [conninfo];
-  // An empty item stays as an empty value, or the whole list would be taken again from its variable.
+  // An empty item stays an empty value. Otherwise the whole list would be read again from the environment.
   return places.map((_, i) =>
     withKeywords(conninfo, {
       host: hosts[i] ?? null,
@@ -36,9 +36,9 @@ export function hostsOf(conninfo: string): readonly string[] {
   );
 }
 
-/** How long an operator's command waits for a server that says nothing, unless connect_timeout is given. */
+/** The connection timeout of commands, unless connect_timeout is given. */
 const defaultConnectMs = 10_000;
-/** A longer timer would fire at once. */
+/** Node.js fires a longer timer immediately. */
 const mostTimerMs = 2 ** 31 - 1;
 
 export function connectTimeoutMs(conninfo: string): number {
@@ -46,10 +46,13 @@ export function connectTimeoutMs(conninfo: string): number {
   return Number.isFinite(seconds) && seconds > 0 ? Math.min(seconds * 1000, mostTimerMs) : defaultConnectMs;
 }
 
-/** Any living server answers a small question by then. */
+/** A working server answers a simple query within this time. */
 const leastAnswerMs = 1000;
 
-/** Deadline of one question within a wait that ends at `until`: a host that vanishes says nothing, and TCP notices after minutes. */
+/**
+ * The timeout of one query during a wait that ends at `until`. Without one, a host that vanishes would block
+ * the query until TCP gives up, minutes later.
+ */
 export function answerBoundMs(until: number): number {
   return Math.max(leastAnswerMs, until - performance.now());
 }
@@ -65,7 +68,7 @@ const advice: Partial<Record<FailureKind, string>> = {
   'too-many-connections': 'Every connection slot is taken; raise max_connections or use a superuser.',
 };
 
-/** Where a conninfo leads, without secrets: for messages. */
+/** Describes the target of a conninfo for messages, without secrets. */
 export function describeTarget(conninfo: string): string {
   const { host, port, user, database } = targetOf(conninfo);
   const place = isSocketHost(host) ? `socket ${host}/.s.PGSQL.${port}` : `${host}:${port}`;
@@ -77,7 +80,7 @@ export function connectionFailure(conninfo: string, error: unknown): CommandFail
   return unreachable(conninfo, classifyFailure(error));
 }
 
-/** `kind` tells whether there is a server at all. */
+/** A failed connection. `kind` tells callers whether a server is running there at all. */
 export class ConnectionFailure extends CommandFailure {
   readonly kind: FailureKind;
 
@@ -87,7 +90,7 @@ export class ConnectionFailure extends CommandFailure {
   }
 }
 
-/** The failure of an attempt, with advice. */
+/** Builds the error for a failed connection attempt, with advice. */
 export function unreachable(
   conninfo: string,
   failure: Failure,
@@ -107,13 +110,13 @@ function rootsHint(conninfo: string, { kind }: Failure, dataDirectory: string | 
 
 export interface Session {
   readonly client: pg.Client;
-  /** Of the one server it leads to. */
+  /** The conninfo of the one host that this session is connected to. */
   readonly conninfo: string;
 }
 
 type Attempt = readonly [conninfo: string, targetSessionAttrs: string];
 
-/** In libpq's order: prefer-standby goes through all hosts for a standby, and then again for any server. */
+/** The attempts in libpq's order. prefer-standby tries all hosts for a standby, then again for any server. */
 function attemptsOf(conninfo: string): readonly Attempt[] {
   const keywords = keywordsOf(conninfo);
   const problem = replicationProblem(keywords);
@@ -127,7 +130,7 @@ function attemptsOf(conninfo: string): readonly Attempt[] {
   return passes.flatMap((attrs) => hosts.map(({ one }): Attempt => [one, attrs]));
 }
 
-/** A session on the first host that answers and has the wished role; CommandFailure if there is none. */
+/** Connects to the first host that meets target_session_attrs. Throws a CommandFailure if none does. */
 export async function connect(conninfo: string): Promise<Session> {
   const byHost = new Map<string, CommandFailure>();
   for (const [one, attrs] of attemptsOf(conninfo)) {
@@ -157,7 +160,7 @@ export async function connect(conninfo: string): Promise<Session> {
   );
 }
 
-/** The session has overruled default_transaction_read_only; reset_val is what libpq would have seen. */
+/** Our sessions override default_transaction_read_only. reset_val is the value that libpq would have seen. */
 const roleSql = `select pg_is_in_recovery() as standby, reset_val = 'on' as read_only
   from pg_settings where name = 'default_transaction_read_only'`;
 
@@ -171,7 +174,7 @@ async function unfitness(client: pg.Client, attrs: string, deadlineMs: number): 
   return attrs === 'primary' || attrs === 'read-write' ? null : 'not a standby';
 }
 
-/** Runs with a session and always hangs up. */
+/** Calls `run` with a session, and always closes the session afterwards. */
 export async function withSession<T>(conninfo: string, run: (session: Session) => Promise<T>): Promise<T> {
   const session = await connect(conninfo);
   try {

@@ -1,4 +1,4 @@
-/** A flag for every setting, made from the one table, and the request to load them. */
+/** Derives a flag for each setting from the table of settings, and builds the request to load them. */
 import { type Command, Option } from 'commander';
 import type { LoadRequest } from '../../settings/load.js';
 import { type Definition, definitions, flagName, type SettingName } from '../../settings/settings.js';
@@ -9,7 +9,10 @@ export interface SettingsOptions extends ConnectionOptions {
   readonly config?: string;
 }
 
-/** Own connection flags say it already; and a command line with passwords is for everybody to read. */
+/**
+ * Settings without a flag. The connection flags already cover conninfo. Both settings can contain passwords,
+ * and every user can read a command line.
+ */
 const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
 function flagsOf({ name, value }: Definition): string {
@@ -17,7 +20,7 @@ function flagsOf({ name, value }: Definition): string {
   return `${short}--${flagName(name)} <${value}>`;
 }
 
-/** `used`: those that the command goes by; default: every one. */
+/** `used` limits the flags to the settings that the command reads. The default is all settings. */
 export function addSettingsOptions(command: Command, used?: readonly SettingName[]): Command {
   command.option('--config <FILE>', "file with lines pg_keeper.NAME = 'VALUE', as in postgresql.conf");
   for (const definition of definitions) {

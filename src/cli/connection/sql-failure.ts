@@ -1,10 +1,10 @@
-/** What the server said to a command's statement -> a message with its hints and an exit code. */
+/** Turns the error of a command's SQL statement into a message, hints and an exit code. */
 import { classifyFailure } from '../../postgres/failure.js';
 import { asCommandAdvice } from '../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 
 const bySqlState: Readonly<Record<string, ExitCode>> = {
-  // The registry's functions refuse with these, see extension/sql.
+  // The registry's functions raise these codes when they refuse; see extension/sql.
   '55000': exitCodes.refused,
   '25006': exitCodes.refused,
   // A name or a server that is registered already.
@@ -23,7 +23,7 @@ function exitCodeOf(sqlState: string): ExitCode {
   return bySqlState[sqlState] ?? (sqlState.startsWith('08') ? exitCodes.cannotConnect : exitCodes.failed);
 }
 
-/** A role that only reads the views needs less. */
+/** The hint for missing privileges. A role that only reads the views needs fewer grants. */
 export const grantsHint =
   'Use a superuser, or a role that was given the grants of deploy/grants.sql (for the views in SQL alone those of docs/monitoring.md).';
 
@@ -44,7 +44,7 @@ export function sqlFailure(error: unknown): CommandFailure {
       'If they are here, they are older than this program: ALTER EXTENSION pg_keeper UPDATE; or: pgkeeper migrate -d ...',
     ]);
   }
-  // The functions that look at another server say themselves which right is missing there.
+  // Functions that query another server bring their own hint about the privilege that is missing there.
   if (kind === 'privilege' && hints.length === 0) hints.push(grantsHint);
   const exitCode = kind === 'timeout' && sqlState === '' ? exitCodes.timeout : exitCodeOf(sqlState);
   return new CommandFailure(exitCode, asCommandAdvice(message), hints);

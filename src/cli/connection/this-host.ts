@@ -7,7 +7,7 @@ export function isAddressHere(host: string): boolean {
   return Object.values(networkInterfaces()).some((one) => one?.some(({ address }) => address === host));
 }
 
-/** Of a name that is not known here nobody can tell: null. */
+/** Also resolves host names. Returns null if the name does not resolve. */
 export async function leadsHere(host: string): Promise<boolean | null> {
   if (isAddressHere(host)) return true;
   const found = await lookup(host, { all: true }).catch(() => []);

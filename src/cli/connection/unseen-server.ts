@@ -1,5 +1,6 @@
 /**
- * A worker ends its server's processes when another node may become master. One that cannot see them would take a server that goes on for dead.
+ * Checks that the worker can see its server's processes. The worker must kill them before another node
+ * becomes master. If it could not see them, it would mistake a running server for a dead one.
  */
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
@@ -11,7 +12,7 @@ export const whyUnseen = 'the processes of this server cannot be seen from here'
 export const howToSee =
   'A worker runs on the host of its server, as the same user, in the same PID and user namespace: no PrivateUsers= in its unit, no container of its own without shared processes.';
 
-/** Is the process that serves this session on this machine's list? */
+/** Is the backend of this session visible in the local process list? */
 export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {
   const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], boundMs);
   const { pid } = rows[0] as { readonly pid: number };
@@ -21,7 +22,9 @@ export async function isSeen(client: pg.Client, dataDirectory: string): Promise<
   return false;
 }
 
-/** For a server that was down when its worker started. True as well where nothing can be said. */
+/**
+ * The same check for a server that was down when its worker started. Returns true if the check fails to run.
+ */
 export function seesServer(ownConninfo: string, dataDirectory: string): Promise<boolean> {
   const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: boundMs };
   return withClient(ownConninfo, options, (client) => isSeen(client, dataDirectory)).catch(() => true);

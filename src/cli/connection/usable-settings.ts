@@ -1,4 +1,4 @@
-/** Settings with which a worker can do its work, or a failure that tells everything that is wrong. */
+/** Returns settings that a worker can run with, or throws a failure that lists every problem. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { missingNodeName } from '../../settings/check.js';
@@ -10,7 +10,7 @@ import { unreachable } from './session.js';
 
 export function usableSettings(loaded: LoadedSettings): Settings {
   const { server, ownConninfo, settings } = loaded;
-  // A name that is only missing may stand in files that could not be read.
+  // If the server could not be asked, a missing node_name may be in files that could not be read.
   const mistakes =
     server.kind === 'asked' ? loaded.problems : loaded.problems.filter((one) => one !== missingNodeName);
   if (mistakes.length > 0) {

@@ -1,6 +1,6 @@
 /**
- * The registry's functions speak to psql: their advice is SQL. To who runs a command the same advice is told as a command. All of
- * it passes here, so that the functions need not know who asks. Pure.
+ * The registry's SQL functions give their advice as SQL. This file rewrites that advice as pgkeeper commands,
+ * so that the functions need not know who calls them. It does no I/O.
  */
 
 type Said = (values: readonly string[], named: ReadonlyMap<string, string>) => readonly string[];
@@ -8,7 +8,7 @@ type Said = (values: readonly string[], named: ReadonlyMap<string, string>) => r
 const none: Said = () => [];
 const positional: Said = (values) => values;
 
-/** Function -> what follows `pgkeeper COMMAND`. */
+/** For each SQL function: the matching command, and how to derive its arguments. */
 const commands: Readonly<Record<string, readonly [command: string, argumentsOf: Said]>> = {
   add_node: ['add-node', () => ['NAME', 'CONNINFO']],
   add_witness: ['add-witness', () => ['NAME', 'CONNINFO']],
@@ -30,15 +30,15 @@ const commands: Readonly<Record<string, readonly [command: string, argumentsOf: 
 };
 
 const names = Object.keys(commands).join('|');
-/** `SELECT pgkeeper.f('a', b => c)`, also without SELECT; the semicolon belongs to the statement. */
+/** Matches `SELECT pgkeeper.f('a', b => c)`. SELECT and the final semicolon are optional. */
 const calls = new RegExp(`(?:select )?\\bpgkeeper\\.(${names})\\(((?:'(?:[^']|'')*'|[^()'])*)\\);?`, 'gi');
 const mentions = new RegExp(`\\bpgkeeper\\.(${names})\\b(?!\\()`, 'g');
-/** `set_maintenance: ...`: which function refuses. */
+/** Matches the prefix that names the refusing function, as in `set_maintenance: ...`. */
 const speaker = new RegExp(`^(${names}): `);
-/** `add_node writes, and ...` */
+/** Matches a function name that begins a sentence, as in `add_node writes, and ...`. */
 const subject = new RegExp(`^(${names})(?= (?:writes|works)\\b)`);
 
-/** Of what there is no command for, the command that shows it, or the word that the command takes. */
+/** Advice that is not a function call, such as a query of a view, with its command-line equivalent. */
 const phrases: readonly (readonly [RegExp, string])[] = [
   [/\bSELECT name FROM pgkeeper\.node_info shows\b/g, 'pgkeeper status shows'],
   [/\bpgkeeper\.requests shows what becomes of it/g, 'pgkeeper status shows it'],
@@ -48,12 +48,12 @@ const phrases: readonly (readonly [RegExp, string])[] = [
 
 const plain = /^[\w.:/@%+=,-]+$/;
 
-/** As it is typed into a shell. */
+/** Quotes a word for the shell, if it needs quoting. */
 export function shellWord(text: string): string {
   return plain.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-/** A quoted value of SQL without its quotes; quote_literal writes E'...' where there are backslashes. */
+/** Unquotes an SQL literal. quote_literal writes E'...' if the value contains backslashes. */
 function unquoted(text: string): string {
   const [, escaped, inner] = /^(E?)'(.*)'$/is.exec(text.trim()) ?? [];
   if (inner === undefined) return text.trim();
@@ -74,7 +74,7 @@ function commandOf(name: string, list: string): string {
   return ['pgkeeper', command, ...argumentsOf(values, named)].join(' ');
 }
 
-/** A message, detail or hint of the registry's functions, for who runs `pgkeeper ...`. */
+/** Rewrites a message, detail or hint of the registry's functions for a user of the command line. */
 export function asCommandAdvice(text: string): string {
   const command = (name: string) => commands[name]?.[0] ?? name;
   const said = text

@@ -1,8 +1,8 @@
-/** The question before a command that cannot be undone. */
+/** The confirmation prompt of a command that cannot be undone. */
 import { createInterface } from 'node:readline/promises';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 
-/** The name of a node, typed: a key pressed too much must not lose data. */
+/** Makes the operator type the node's name, so that a stray key press cannot lose data. */
 export async function confirm(node: string): Promise<void> {
   if (!process.stdin.isTTY)
     throw new CommandFailure(exitCodes.usage, 'there is no terminal to confirm on', [

@@ -3,10 +3,10 @@
 export const exitCodes = {
   done: 0,
   failed: 1,
-  /** Wrong usage, which a name that no node has is too, or a setting that cannot be used. */
+  /** Wrong usage, an unknown node name or an invalid setting. */
   usage: 2,
   cannotConnect: 3,
-  /** Refused for safety: as things stand it may not be done. The message says what would allow it. */
+  /** Refused because it is unsafe in the current state. The message says what would allow it. */
   refused: 4,
   timeout: 5,
 } as const;
@@ -17,7 +17,7 @@ export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];
 export class CommandFailure extends Error {
   override readonly name = 'CommandFailure';
   readonly exitCode: ExitCode;
-  /** Further lines: what to do about it. */
+  /** Lines printed below the message, which say what to do. */
   readonly hints: readonly string[];
 
   constructor(exitCode: ExitCode, message: string, hints: readonly string[] = []) {

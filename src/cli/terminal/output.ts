@@ -1,4 +1,4 @@
-/** What commands print: results on stdout, as a table or as JSON; everything said about them on stderr. */
+/** The output of commands. Results go to stdout, as a table or JSON. Messages go to stderr. */
 
 export { formatBytes } from '../../text/bytes.js';
 
@@ -25,7 +25,10 @@ export function say(line: string): void {
   process.stderr.write(`${printable(line)}\n`);
 }
 
-/** Into a pipe is written as fast as its reader takes it: what is left when the process exits is lost. A reader that has gone is no wait. */
+/**
+ * Waits until stdout and stderr are flushed or their reader has gone. Writes to a pipe are asynchronous, and
+ * whatever is still buffered at exit is lost.
+ */
 export async function untilRead(): Promise<void> {
   // Even an empty write blocks on a frozen file system.
   const streams = [process.stdout, process.stderr].filter((stream) => stream.writableLength > 0);
@@ -39,7 +42,7 @@ function textOf(cell: Cell): string {
   return typeof cell === 'boolean' ? (cell ? 'yes' : 'no') : String(cell);
 }
 
-/** Columns as wide as their widest cell; numbers to the right. */
+/** Lays out a table. Each column is as wide as its widest cell, and numbers are right-aligned. */
 export function tableLines(
   headings: readonly string[],
   rows: readonly (readonly Cell[])[],
@@ -61,7 +64,7 @@ export function tableLines(
   );
 }
 
-/** Wraps at blanks; further lines are indented. For sentences in narrow terminals. */
+/** Wraps a sentence at spaces to the terminal's width, and indents the continuation lines. */
 export function wrapped(text: string, indent: string, width = process.stdout.columns || 100): string {
   const lines: string[] = [];
   let line = '';
@@ -74,7 +77,7 @@ export function wrapped(text: string, indent: string, width = process.stdout.col
   return [...lines, line].join(`\n${indent}`);
 }
 
-/** '1 problem', '2 problems'; 'standby' has a plural of its own. */
+/** Returns '1 problem' or '2 problems'. Pass `several` to spell out the plural. */
 export function counted(count: number, what: string, several = `${what}s`): string {
   return `${count} ${count === 1 ? what : several}`;
 }

@@ -1,14 +1,14 @@
-/** Waiting for what may take hours, as long as it gets on. */
+/** Waits for an operation that may take hours, as long as it makes progress. */
 import { setTimeout as delay } from 'node:timers/promises';
 
 export interface Patience {
-  /** Changes as long as it gets on. */
+  /** Returns a value that changes whenever the operation makes progress. */
   readonly progress: () => string;
-  /** Longest wait without any. */
+  /** The longest wait without progress. */
   readonly timeoutMs: number;
 }
 
-/** What `look` finds, asked every `pollMs`; null = nothing, and no progress either. */
+/** Calls `look` every `pollMs` until it finds something. Returns null after `timeoutMs` without progress. */
 export async function whileItGetsOn<T>(
   { progress, timeoutMs }: Patience,
   pollMs: number,

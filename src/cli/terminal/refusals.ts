@@ -1,7 +1,7 @@
-/** Everything that stands against a command, told together: who mends one thing and begins again should not meet the next. */
+/** Collects all failed preconditions of a command, so that the operator can fix them in one go. */
 import { CommandFailure, type ExitCode, exitCodes } from './exit-codes.js';
 
-/** What must be mended on the command line comes first; then what is refused; then who did not answer. */
+/** If the failures have different exit codes, the first code in this list wins. */
 const order: readonly ExitCode[] = [exitCodes.usage, exitCodes.refused, exitCodes.cannotConnect];
 
 export class Refusals {
@@ -15,7 +15,7 @@ export class Refusals {
     this.#found.push(failure);
   }
 
-  /** A part of the preparation: what it refuses is kept, and null is its value then. Whatever else is thrown is no refusal. */
+  /** Runs one check. If it throws a CommandFailure, records that and returns null. Other errors propagate. */
   async gather<T>(part: () => T | Promise<T>): Promise<T | null> {
     try {
       return await part();
@@ -26,7 +26,7 @@ export class Refusals {
     }
   }
 
-  /** The values of the parts, of which none is null where nothing was refused. Throws everything that was. */
+  /** Throws all recorded failures as one. If there are none, returns `values`, of which none is null then. */
   complete<T extends object>(values: T, what: string): { readonly [K in keyof T]: NonNullable<T[K]> } {
     const [only, ...others] = this.#found;
     if (only !== undefined) throw others.length === 0 ? only : together(this.#found, what);

@@ -1,8 +1,8 @@
-/** A name on the command line that no node has: wrong usage, told alike by every command, with the names there are. */
+/** The usage error for an unknown node name. It lists the registered nodes. */
 import type { Registry } from '../../core/model/types.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 
-/** Null = no node is registered at all. */
+/** `registry` is null if no node is registered. */
 export function unknownNode(registry: Registry | null, name: string): CommandFailure {
   const names = (registry?.nodes ?? []).filter(({ kind }) => kind === 'node').map((node) => node.name);
   return names.length === 0

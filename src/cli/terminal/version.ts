@@ -1,4 +1,4 @@
-/** The package that this program's files belong to, from source, build and bundle alike: its version, and what it ships. */
+/** Finds this program's npm package, for its version and its files. Works from source, build and bundle. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -19,7 +19,7 @@ function ownPackage(start: string): OwnPackage | null {
       };
       if (name === 'pgkeeper' && version !== undefined) return { folder, version };
     } catch {
-      // Not here: one folder up.
+      // No readable package.json here: try the parent folder.
     }
   }
   return null;
@@ -29,7 +29,7 @@ export function programVersion(start: string = ownFolder): string {
   return ownPackage(start)?.version ?? 'unknown';
 }
 
-/** A file that the package ships, such as one of deploy/: its path here. */
+/** The installed path of a file that the package ships, such as one in deploy/. */
 export function shippedFile(name: string): string {
   return join(ownPackage(ownFolder)?.folder ?? 'pgkeeper', name);
 }

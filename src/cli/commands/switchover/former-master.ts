@@ -1,4 +1,4 @@
-/** After a switchover: the wait, bounded, until the server of the former master answers again, as a standby that streams. */
+/** After a switchover, waits a limited time until the former master streams as a standby. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { queryWithDeadline, withClient } from '../../../postgres/connect.js';
 import { classifyFailure } from '../../../postgres/failure.js';
@@ -14,7 +14,7 @@ export interface Return {
   readonly name: string;
   readonly back: boolean;
   readonly waitedMs: number;
-  /** What was seen of it last, where it is not back. */
+  /** Why the server did not count as back at the last poll. Empty if it is back. */
   readonly seen: string;
 }
 
@@ -22,7 +22,7 @@ const longestMs = 10_000;
 const pollEveryMs = 100;
 const answerMs = 2000;
 
-/** The status of the receiver is hidden from a role without pg_monitor; that there is one is not. */
+/** A role without pg_monitor sees the WAL receiver's row, but its status is null. */
 const pollSql = `select pg_is_in_recovery() as standby,
   exists (select from pg_stat_wal_receiver where coalesce(status, 'streaming') = 'streaming') as streams`;
 
@@ -37,7 +37,7 @@ export async function untilBack({ name, conninfo }: FormerMaster, boundMs: numbe
   }
 }
 
-/** Null = it is back; else why not. */
+/** Returns null if the server streams as a standby, or else what is wrong. */
 async function lookAt(conninfo: string): Promise<string | null> {
   try {
     return await withClient(

@@ -1,4 +1,7 @@
-/** `pgkeeper switchover --dry-run`: every check the master's worker would make, from looks of this command. Changes nothing. */
+/**
+ * `pgkeeper switchover --dry-run`: polls the cluster and runs the checks that the master's worker would run.
+ * It changes nothing.
+ */
 
 import { openRequest, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import type { Registry } from '../../../core/model/types.js';
@@ -56,7 +59,7 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
   return result.would_be_done ? exitCodes.done : exitCodes.refused;
 }
 
-/** As the function itself does. */
+/** Refuses the same targets as pgkeeper.switchover() does. */
 function refuseTarget(registry: Registry, target: string): void {
   if (!registry.nodes.some(({ kind, name }) => kind === 'node' && name === target))
     throw unknownNode(registry, target);
@@ -125,7 +128,7 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
   return { target: chosen ?? target, would_be_done: chosen !== null, checks };
 }
 
-/** As the worker chooses: members of R, priority, seqno. */
+/** Ranks as the worker does: members of the synchronous set first, then by priority, then by seqno. */
 function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
   const rankOf = (name: string) => {
     const node = nodes.find(({ voter }) => voter.name === name);

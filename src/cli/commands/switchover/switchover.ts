@@ -1,6 +1,6 @@
 /**
- * `pgkeeper switchover`: asks the master's worker to hand over, and waits, across the change of master, for what becomes of it; then
- * for the former master, so that the next command there finds a server.
+ * `pgkeeper switchover`: asks the master's worker to hand over, and follows the request across the change of
+ * master. It then waits for the former master, so that the next command on that host finds a running server.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -57,7 +57,7 @@ export async function runSwitchover(
   return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until);
 }
 
-/** Ctrl-C ends the wait and not the request; then it does what it does to any program. */
+/** On Ctrl-C, says that the request keeps running, and then lets the signal end the process. */
 function tellIfInterrupted(id: number): () => void {
   const tell = () => {
     say(`\nrequest ${id} goes on; SELECT * FROM pgkeeper.requests shows what becomes of it`);
@@ -68,10 +68,10 @@ function tellIfInterrupted(id: number): () => void {
 }
 
 const pollMs = 100;
-/** To connect, and for each answer: after it the next server is asked. */
+/** The timeout for connecting and for each query. When it expires, the next server is tried. */
 const silentMs = 2000;
 
-/** Asked of whichever server takes writes; null = not finished in time. */
+/** Polls the request on whichever server is master. Returns null if it has not finished in time. */
 export async function untilFinished(
   conninfos: readonly string[],
   id: number,
@@ -100,7 +100,7 @@ export async function untilFinished(
           continue;
         }
       } catch {
-        // Stopped, or not started yet: the next one.
+        // This server is stopped or still starting: try the next one.
       }
       if (session !== null) discardClient(session);
       session = null;
@@ -117,7 +117,7 @@ function isFinished(state: string): boolean {
   return /^(done|failed|refused|timed-out)$/.test(state);
 }
 
-/** Null on a standby: what it shows may be old. */
+/** Returns null on a standby, whose copy of the request may be stale. */
 async function readRequest(client: pg.Client, id: number, deadlineMs: number): Promise<RequestRow | null> {
   const sql = `select id::int as id, target, state, reason from pgkeeper.requests where id = $1 and not pg_is_in_recovery()`;
   const [row] = (await queryWithDeadline(client, sql, [id], deadlineMs)).rows as RequestRow[];
@@ -151,12 +151,14 @@ async function finish(
   ]);
 }
 
-/** Without a target each standby has its own list of reasons, and what speaks against all of them stands in every one. */
+/**
+ * Removes repeated reasons. Without a target, a reason that applies to all standbys is given once for each.
+ */
 export function saidOnce(reason: string): string {
   return [...new Set(reason.split('; '))].join('; ');
 }
 
-/** The switchover is done, whatever becomes of the former master. */
+/** Waits for the former master. The switchover has succeeded whether or not that server comes back. */
 async function waitFor(former: FormerMaster, until: number): Promise<object> {
   const found = await untilBack(former, until - performance.now());
   say(backLine(found));
