@@ -1,4 +1,6 @@
-/** First phase of an election: read everybody reachable, and find out whether this node goes first. */
+/**
+ * The `gather` phase of an election: polls every reachable voter and decides whether this node goes first.
+ */
 
 import {
   candidateOf,
@@ -18,10 +20,11 @@ import type { Keeper } from '../model/state.js';
 import { pollDeadlineMs, type Registry } from '../model/types.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
 
-/** How long a lower-ranked candidate lets each better one go first: an undisturbed election takes about half of it. */
+/**
+ * How long a candidate waits for each better-ranked one. An undisturbed election takes about half as long.
+ */
 const rankDelayMs = 250;
 
-/** Reads everybody reachable, then decides whether to go first. */
 export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   if (!due(k, turn, e.pauseUntil)) return;
   const voters = votersOf(k);
@@ -40,7 +43,7 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   const registry = k.registry;
   if (registry === null || !seenSince(ownLink(k), e.startedAt))
     return abandon(k, turn, e, randomBetween(k, 50, 150));
-  // What made this an election was said of another master: that of the newer epoch is watched first.
+  // The suspicion concerned the master of an older epoch. The new master has to be watched first.
   if (e.cause === 'failover' && registry.epoch !== e.baseEpoch) {
     note(k, turn, 'newer-master', { master: registry.master ?? 'nobody', epoch: registry.epoch });
     return abandon(k, turn, e, 0);
@@ -58,7 +61,7 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
       note(k, turn, 'no-majority', { reachable: reachable.length, voters: voters.length, needed });
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   }
-  // Without the own vote there is nothing to win: the others' votes are left alone until then.
+  // No election can be won without the local vote, so take no other votes until it can be granted.
   const youthMs = ownYouthMs(k);
   if (youthMs > 0) return abandon(k, turn, e, youthMs);
   if (standsAside(k, turn, e)) return;
@@ -73,8 +76,9 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * The host of a node was given up, another server has its name and its vote, and the old one is back. It is neither that voter nor that
- * member of R. Who was only moved has received the row that says so before it votes again, and may not have replayed it.
+ * True if this host was given up and has come back, while another server has its name and its vote. This
+ * server is then neither that voter nor that member of R. A node that was only moved receives the cluster
+ * state with its new address before it votes again. It may not have replayed that yet, so it must be settled.
  */
 function isAnotherByNow(k: Keeper): boolean {
   const voter = votersOf(k).find(({ name }) => name === k.settings.name);
@@ -83,7 +87,10 @@ function isAnotherByNow(k: Keeper): boolean {
   return ![...obs.registry.nodes, ...obs.registry.voters].some((known) => isSameVoter(known, voter));
 }
 
-/** True where this server is not the voter that it goes by, or has diverged. Asked again when everything is replayed. */
+/**
+ * Ends the election and returns true if this server has diverged, or another server votes under its name.
+ * Called again when replay has finished.
+ */
 export function standsAside(k: Keeper, turn: Turn, e: Election): boolean {
   const diverged = ownLink(k).obs?.diverged === true;
   if (!isAnotherByNow(k) && !diverged) return false;
@@ -96,12 +103,12 @@ export function standsAside(k: Keeper, turn: Turn, e: Election): boolean {
   return true;
 }
 
-/** A worker that has just started claims while its first sessions are on their way. */
+/** A worker that has just started begins its claim while its first sessions are still connecting. */
 function isOpening(k: Keeper): boolean {
   return votersOf(k).some(({ name }) => linkOf(k, name)?.session === 'opening');
 }
 
-/** Somebody else writable with the newest epoch (an older one does not count). */
+/** Another node that is writable and is the master of the newest epoch. Older masters do not count. */
 function writableElsewhere(k: Keeper, e: Election, registry: Registry): string | null {
   for (const link of k.links.values()) {
     if (link.voter === k.settings.name || link.obs === null || !seenSince(link, e.startedAt)) continue;
@@ -124,7 +131,7 @@ function ownObjection(k: Keeper, registry: Registry): string {
   return objectionTo(self, obs, registry) ?? 'was not looked at in this election';
 }
 
-/** True when no better candidate has to be waited for any longer. */
+/** True when this node need not wait any longer for a better candidate. */
 function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): boolean {
   const candidates = votersOf(k).flatMap((voter) => {
     const link = linkOf(k, voter.name);
@@ -149,13 +156,13 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
     e.sent.add('waited');
     note(k, turn, 'election-waits', { first: ranking[0]?.name ?? '-', waitMs, ranking: text });
   }
-  // Looking again meanwhile: the better one may be master by then.
+  // Keep polling during the wait, because the better candidate may become master meanwhile.
   if (due(k, turn, e.since + waitMs)) return true;
   for (const link of k.links.values()) observe(k, turn, link, 50);
   return false;
 }
 
-/** First of the wished names that is a node: the next master by the original's rule. */
+/** The first member of R other than the master. This is how the original pg_keeper picks the next master. */
 function preferredOf(registry: Registry): string | null {
   return registry.syncMembers.find((name) => name !== registry.master) ?? null;
 }

@@ -1,4 +1,7 @@
-/** A held node has more than the candidate: it goes first if it can, else the candidate streams the difference from it. */
+/**
+ * The `catch-up` phase: a node whose vote the candidate holds has more WAL, so the candidate streams the
+ * difference from it (I13).
+ */
 
 import { followConninfo, mustStopFirst } from '../detection/following.js';
 import { formatLsn } from '../formats/lsn.js';
@@ -20,7 +23,10 @@ import { followersStopped } from './stopping.js';
 
 const catchUpBoundMs = 10_000;
 
-/** Who is ahead goes first, if it can; else the difference is streamed from it. */
+/**
+ * Handles a node that is ahead. A claim fails, and a candidate of another history gives up. Any other
+ * candidate begins to catch up.
+ */
 export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link): void {
   const obs = ahead.obs;
   const ours = ownLink(k).obs;
@@ -41,7 +47,10 @@ export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link):
   enterPhase(k, e, 'catch-up');
 }
 
-/** Streams from the node that is ahead until this one has as much, then starts over with the votes still held. */
+/**
+ * Streams from the node that is ahead until this one has as much WAL. Then returns to the `freeze` phase with
+ * the votes still held.
+ */
 export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   const source = e.aheadOf === null ? undefined : voterNamed(k, e.aheadOf);

@@ -1,4 +1,7 @@
-/** One round of an election: how it begins, changes its phase, is given up, and what of it may be believed. */
+/**
+ * One round of an election: starting it, changing its phase, abandoning it, and which observations it may
+ * trust.
+ */
 
 import { isPointedAt } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
@@ -10,7 +13,10 @@ import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
 import { enterStandby, retire } from '../own-server/own-server.js';
 
-/** Where a mistake in the files keeps it from taking effect each try takes a second of the only session there. */
+/**
+ * The pause between attempts to set the commit hold. If an error in the configuration files keeps the hold
+ * from taking effect, each attempt blocks the only local session for a second.
+ */
 const holdEveryMs = 5000;
 
 export function startElection(
@@ -69,17 +75,17 @@ export function enterPhase(k: Keeper, e: Election, phase: ElectionPhase): void {
   for (const nodes of Object.values(e.sentTo)) nodes.clear();
 }
 
-/** Nothing was promoted or written for it yet. */
+/** True until the election enters the phases that promote the server and write the epoch. */
 export function isUndecided(e: Election): boolean {
   return e.phase === 'gather' || e.phase === 'vote' || e.phase === 'catch-up' || e.phase === 'freeze';
 }
 
-/** pg_promote was sent, or the row of the epoch is under way or written. */
+/** pg_promote was sent, or the cluster state of the new epoch is being written or has been written. */
 export function mayHaveLeftRecovery({ phase, sent }: Election): boolean {
   return sent.has('promote') || phase === 'epoch' || phase === 'establish' || phase === 'names';
 }
 
-/** Gives everything back. A failover goes back to watching; a claim tries again until its time is up. */
+/** Frees all votes. A failover returns to the standby role. A claim tries again until its deadline. */
 export function abandon(
   k: Keeper,
   turn: Turn,
@@ -95,7 +101,7 @@ export function abandon(
     return;
   }
   enterPhase(k, e, 'gather');
-  // What was frozen or marked in this round was so under votes that are given back now.
+  // The re-pointing and the ballots of this round relied on the votes that were just freed.
   forgetEpoch(e);
   e.pauseUntil = k.now + pauseMs;
   e.startedAt = k.now + pauseMs;
@@ -103,7 +109,10 @@ export function abandon(
   wake(k, turn, e.pauseUntil);
 }
 
-/** The freeze begins again with the votes in hand, by new looks. To give them back would have a slow voter come late in every round. */
+/**
+ * Restarts the `freeze` phase with new polls, and keeps the votes. If they were freed, a slow voter would be
+ * late again in every round.
+ */
 export function chooseAnew(k: Keeper, turn: Turn, e: Election): void {
   forgetEpoch(e);
   e.startedAt = k.now;
@@ -117,17 +126,25 @@ function forgetEpoch(e: Election): void {
   e.epoch = 0;
 }
 
-/** A hold that was found may be out of the files: the worker before died between ALTER SYSTEM and the reload, and the next reload would end it. */
+/**
+ * True if this election wrote the commit hold itself and the server shows it. A hold that was merely found
+ * may be missing from the files: the previous worker may have died between ALTER SYSTEM and the reload. The
+ * next reload would then lift it.
+ */
 export function isUnderHold(k: Keeper, e: Election): boolean {
   return e.holdWritten && ownLink(k).obs?.names === holdNames;
 }
 
-/** A claim that did not succeed at once, or follows a lapse: until it succeeds this server acknowledges nothing. */
+/**
+ * Sets the commit hold for a claim that did not succeed at once, or that follows a lapse of the lease. The
+ * server then acknowledges nothing until the claim succeeds.
+ */
 export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   if (own.obs === null || own.obs.inRecovery || isUnderHold(k, e)) return;
-  // Names while no row knows of a wish are the user's own and not read yet: the hold would take their place for good. A claim without an end
-  // has nothing else to keep it from acknowledging beside somebody.
+  // Spare a synchronous_standby_names that the operator has set and no cluster state records yet: the commit
+  // hold would overwrite it for good. A claim without a deadline never spares it, because only the hold keeps
+  // that server from acknowledging beside another master.
   const maySpare = e.giveUpAt !== null && !e.mustHold && own.obs.names !== holdNames;
   if (maySpare && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '' && !meetsSync(k)) return;
   if (!due(k, turn, e.holdAskedAt + holdEveryMs)) return;
@@ -135,15 +152,16 @@ export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   else wake(k, turn, k.now + 5);
 }
 
-/** A claim that cannot succeed: the server may not stay writable. Its votes go when it is dead, not before. */
+/** Fences the server of a claim that cannot succeed. The votes are freed only when it has stopped. */
 export function failClaim(k: Keeper, turn: Turn, why: string): void {
   note(k, turn, 'claim-failed', { why });
   retire(k, turn);
 }
 
 /**
- * Is what is known of that voter of this round, and asked for since the last of the votes came? Before, others could change it; and by a
- * vote that was still the master's, a row that this voter has flushed could be confirmed (confirmation.ts).
+ * True if this worker holds the vote, and polled the voter in this round and since the last of its votes was
+ * granted. Before its own grant, another worker could change the voter. And while the old master still had
+ * any of these votes, it could confirm a cluster state that this voter has flushed (confirmation.ts).
  */
 export function isFresh(k: Keeper, e: Election, link: Link): boolean {
   const grants = [...k.links.values()].map(({ vote }) => vote?.grantedAt ?? e.startedAt);
@@ -151,8 +169,8 @@ export function isFresh(k: Keeper, e: Election, link: Link): boolean {
 }
 
 /**
- * Promoted, and the epoch cannot be put on a majority: commits wait, so this server hurts nobody while it asks again
- * without a bound. The others may be copied from it meanwhile; a newer epoch ends it.
+ * Starts a claim without a deadline, for a promoted server that cannot establish its epoch. This is safe
+ * because its commits wait. Other nodes may be copied from it meanwhile. A newer epoch ends the claim.
  */
 export function waitUnderHold(k: Keeper, turn: Turn, pauseMs = 0): void {
   releaseVotes(k, turn);
@@ -164,12 +182,12 @@ export function waitUnderHold(k: Keeper, turn: Turn, pauseMs = 0): void {
   wake(k, turn, k.role.pauseUntil);
 }
 
-/** A master whose lease lapsed while sync is on: hold, end sessions, ask again for a bounded time. */
+/** The master's lease has lapsed with sync on: hold commits, and claim until T after the last renewal. */
 export function enterReclaim(k: Keeper, turn: Turn, lapsedAt: number): void {
   claimUnderHold(k, turn, lapsedAt - k.settings.leaseTtlMs);
 }
 
-/** A claim that ends T after `since`, and whose first act is the hold. */
+/** Starts a claim that sets the commit hold first, and ends T after `since`. */
 export function claimUnderHold(k: Keeper, turn: Turn, since: number): void {
   startElection(k, turn, 'claim', since, k.now);
   if (k.role.kind !== 'electing') return;
@@ -178,14 +196,17 @@ export function claimUnderHold(k: Keeper, turn: Turn, since: number): void {
   holdMeanwhile(k, turn, k.role);
 }
 
-/** Positive evidence only: a WAL receiver that streams from this node, under this ballot. */
+/**
+ * True if the node is re-pointed. Only positive evidence counts: a WAL receiver that streams from this node,
+ * under this election's ballot.
+ */
 export function isFrozen(link: Link, self: Voter, epoch: number): boolean {
   const { obs } = link;
   if (obs?.registry == null) return false;
   return isPointedAt(obs, self) && obs.ballot === epoch && streamsFrom(obs, self);
 }
 
-/** The newest epoch's master with its data: frozen behind this node, or this node itself. */
+/** True if the master of the newest epoch has its data, and is this node or is re-pointed to it. */
 export function formerMasterIsHere(
   k: Keeper,
   e: Election,

@@ -1,9 +1,13 @@
 /**
- * The one way to become master: at start, after a gap in the lease, after a failure. Here the phases are
- * put together: candidacy.ts, voting.ts, freeze.ts, catch-up.ts, promotion.ts.
+ * Drives an election, which is the only way to become master: at startup, after a gap in the lease, or after
+ * a failure. The phases are in candidacy.ts, voting.ts, freeze.ts, catch-up.ts, promotion.ts, new-epoch.ts.
  *
  *   gather -> vote -> freeze -> (fencing-command) -> promote -> epoch -> establish -> names -> master
- *                \-> catch-up -/            claim: no promote; with all votes and nothing newer: straight to master
+ *                      |  ^
+ *                      v  |
+ *                    catch-up
+ *
+ * A claim skips the promotion. If it has all votes and sees nothing newer, it goes from freeze to master.
  */
 
 import { watchVoters } from '../detection/polling.js';
@@ -33,7 +37,7 @@ import { ingestPromotion, walkPromotion } from './promotion.js';
 import { ingestBallot } from './rivals.js';
 import { walkVote } from './voting.js';
 
-/** Phases follow one another within one step as far as they need no answer; more than this many would be a loop. */
+/** One step runs phase after phase until one needs an answer. More phases than this would be a loop. */
 const phasesPerStep = 8;
 
 export function decideElection(k: Keeper, turn: Turn, e: Election): void {
@@ -44,7 +48,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   )
     return;
   if (e.cause === 'failover' && isUndecided(e) && own.obs?.inRecovery === false) {
-    // The worker before asked for that. From here on it is a claim, which ends.
+    // The previous worker asked for this promotion. A claim follows, which has a deadline.
     note(k, turn, 'election-aborted', { why: 'this server has left recovery' });
     return abandon(k, turn, e, 0);
   }
@@ -54,7 +58,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
       k.role = newPausedMaster(k);
       return;
     }
-    // Cut off, a worker that was started anew cannot know whether the pause is over: commits wait until it can.
+    // A restarted worker that is cut off cannot know whether the pause is over. Commits wait until it can.
     const isHeld = own.obs?.names === holdNames && (e.holdProven || !needsProof(k));
     if (isPausedMaster(k) && isHeld) return waitUnderHold(k, turn);
     return failClaim(k, turn, 'no majority of votes in time');
@@ -62,7 +66,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
   if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) {
-    // After a restart the guard goes by the time of the stop, which is earlier than the end of this claim.
+    // After a restart the guard counts from the stop, so its deadline comes before that of this claim.
     if (e.holdProven) return waitUnderHold(k, turn);
     proveHoldMeanwhile(k, turn, e);
   }
@@ -75,7 +79,10 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   watchOthers(k, turn, e);
 }
 
-/** That pause may be on no majority, or over elsewhere, and with k_r = 0 nothing but the hold stops this server once its guard stands down (I4). */
+/**
+ * True if the commit hold must be proven. The pause may not be on a majority, or may have ended elsewhere.
+ * With k_r = 0, only the hold stops this server once its guard stands down (I4).
+ */
 function needsProof(k: Keeper): boolean {
   return isPausedMaster(k) && k.registry?.syncNeeded === 0 && !mayGoOn(k);
 }
@@ -87,8 +94,9 @@ function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * What takes long (replay, a difference to stream, fencing_command) may come to nothing: then the next round must know its own
- * ballots, which it does not after a gap in the looks (rivals.ts). And notices are taken back where the master is seen.
+ * Keeps polling the voters during the slow phases (replay, catch-up, fencing_command). If the round fails,
+ * the next one must recognise its own ballots, which it cannot after a gap between polls (rivals.ts). The
+ * polls also let this worker withdraw its notices if it sees the master.
  */
 function watchOthers(k: Keeper, turn: Turn, e: Election): void {
   if (e.phase !== 'freeze' && e.phase !== 'catch-up' && e.phase !== 'fencing-command') return;
@@ -111,8 +119,9 @@ function walkPhase(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * One look at a server that knows a newer master decides a claim, whatever it waits for: with sync off its server
- * acknowledges beside that one until then. So the others are looked at all the while, also between two rounds.
+ * Fails a claim as soon as any server shows a newer master, whatever the claim is waiting for. With sync off,
+ * this server acknowledges commits beside that master until then. So the voters are polled all the time, also
+ * between rounds.
  */
 function isHopeless(k: Keeper, turn: Turn): boolean {
   watchVoters(k, turn);
@@ -122,24 +131,30 @@ function isHopeless(k: Keeper, turn: Turn): boolean {
   return true;
 }
 
-/** Its own vote ran out while a write took long: the session is another one, and nobody answers what was asked on the one before. */
+/**
+ * True if the local session was reopened during a write, because the local vote expired. The command that was
+ * sent on the old session will never be answered.
+ */
 function hasAskedInVain(e: Election, own: Link): boolean {
   const writes = e.phase === 'epoch' || e.phase === 'establish' || e.phase === 'names';
   return writes && own.openedAt > e.phaseAt;
 }
 
-/** Without it somebody else may count this server, and point it: what was proved of its log would hold no longer, and that ballot be written over. */
+/**
+ * Without the local vote, another candidate may count this server and re-point it. What this election proved
+ * about its WAL would no longer hold, and a promotion would overwrite that candidate's ballot.
+ */
 function hasLostOwnVote({ phase, sent }: Election, own: Link): boolean {
   const proves = phase === 'freeze' || phase === 'catch-up' || phase === 'fencing-command';
   return own.vote === null && (proves || (phase === 'promote' && !sent.has('promote')));
 }
 
 /**
- * The own server died under the election, or only its session. After pg_promote was sent the only way is fencing. A server
- * that may be writable keeps its votes until it is dead, like a master's.
+ * Ends the election because the local server died, or its session ended. If pg_promote was sent, the server
+ * must be fenced. The votes of a possibly writable server are kept until it has stopped, as for a master.
  */
 function ownServerGone(k: Keeper, turn: Turn, e: Election, own: Link): boolean {
-  // Ended by this worker itself, to give a vote back.
+  // This worker closed the session itself, to free a vote.
   if (own.failure === null && own.session !== 'open') return true;
   const mayBeWritable = e.cause === 'claim' || mayHaveLeftRecovery(e);
   const why =

@@ -1,7 +1,9 @@
 /**
- * The operator's word on a cluster without a master: `pgkeeper failover`. The worker of the chosen node finds it on its own
- * server, as a lock that the operator's session holds, and heeds it as long as it is held. Stands at once, and, if the loss
- * is accepted, goes on without what is not there: acknowledged commits that only lost members have, and a lost majority.
+ * The operator's failover request (`pgkeeper failover`) in a cluster without a master.
+ *
+ * The request is a lock that the operator's session holds on the chosen node. That node's worker obeys it for
+ * as long as the lock is held, and stands for election at once. If the request accepts a loss, the election
+ * goes on without a majority, and without acknowledged commits that only lost members have.
  */
 
 import { masterHeardAt } from '../detection/suspicion.js';
@@ -13,10 +15,10 @@ import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
 import { startElection } from './election-round.js';
 
 const readEveryMs = 1000;
-/** A word that was not heard again for so long was taken back. */
+/** A request that has not been seen again for this long counts as cancelled. */
 const validMs = 2500;
 
-/** Asks for the word while nobody is master; true when it has begun an election. */
+/** Polls for a failover request while there is no master. Returns true if it has started an election. */
 export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boolean {
   readFailoverRequest(k, turn);
   const { failoverRequest: word, registry } = k;
@@ -40,19 +42,22 @@ export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boole
   return true;
 }
 
-/** By the word as it was last read, unless a master has shown since it was said. */
+/** True if the request last read accepts a loss, and no master has been seen since it was made. */
 export function isLossAccepted(k: Keeper): boolean {
   return k.failoverRequest?.acceptLoss === true && !k.isLossOutdated;
 }
 
-/** There is a master again, and what it acknowledges nobody has given up: that word accepts no loss until it was seen to be taken back. */
+/**
+ * Called when there is a master again. The operator has not agreed to lose what that master acknowledges, so
+ * no loss counts as accepted until the request has been seen to be cancelled.
+ */
 export function outdateLoss(k: Keeper, turn: Turn): void {
   if (k.failoverRequest?.acceptLoss !== true) return;
   k.isLossOutdated = true;
   readFailoverRequest(k, turn);
 }
 
-/** The same for a master out of sight whose server has sent a WAL receiver something since the word. */
+/** Like `outdateLoss`, for an unreachable master that has sent to a WAL receiver since the request. */
 export function outdateLossByHearing(k: Keeper, arrived: Arrived): void {
   const word = k.failoverRequest;
   if (word?.acceptLoss !== true || masterLink(k)?.session === 'open') return;
@@ -75,13 +80,19 @@ function isHere(k: Keeper, voter: Voter): boolean {
   return voter.name === k.settings.name || (link?.session === 'open' && link.obs !== null);
 }
 
-/** For T, tried all the while: a session that is just being opened, or was cut a moment ago, is no loss to accept. */
+/**
+ * True if the voter has not answered for T, while this worker kept trying. A voter whose session is still
+ * opening, or was cut a moment ago, is not lost.
+ */
 function isSilent(k: Keeper, turn: Turn, voter: Voter): boolean {
   const heardAt = Math.max(linkOf(k, voter.name)?.lastAlive ?? Number.NEGATIVE_INFINITY, k.awakeSince);
   return due(k, turn, heardAt + failoverTimeMs(k.settings));
 }
 
-/** Believed by this worker alone, for this election alone, until the new epoch's row says so. */
+/**
+ * Reduces the voters to those in `here`. Only this worker and this election use the reduced cluster state,
+ * until the new epoch records it.
+ */
 function goOnWith(k: Keeper, registry: Registry, here: readonly Voter[]): void {
   const names = new Set(here.map(({ name }) => name));
   const forced = {
@@ -94,7 +105,7 @@ function goOnWith(k: Keeper, registry: Registry, here: readonly Voter[]): void {
   k.registry = forced;
 }
 
-/** Whatever ended that election without a new epoch: the old voters count again. */
+/** Restores the previous voters if the forced election has ended without a new epoch. */
 export function forgetForced(k: Keeper): void {
   if (k.forced === null) return;
   const { before, forced } = k.forced;

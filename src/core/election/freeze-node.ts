@@ -1,6 +1,7 @@
 /**
- * One held node in the freeze: pointed at this one, its replay helped along, and seen to stream from here; a node of
- * another history gets the ballot alone, a writable leftover is held.
+ * Re-points one node whose vote the candidate holds, unblocks its replay, and waits until it streams from the
+ * candidate. A node of another history gets only the ballot. A node that is still writable gets the commit
+ * hold.
  */
 
 import { followConninfo, mustStopFirst, nowhereConninfo } from '../detection/following.js';
@@ -45,8 +46,9 @@ export function freezeOne(
 }
 
 /**
- * Pointed here it might show no more than this node has (P45). No ballot need tell of that: its own master may have been elected again without
- * its vote. So the difference is streamed from it first.
+ * True if the node has more WAL than this one and has not replayed it. Once re-pointed, it might report no
+ * more than this node has (P45), so the candidate streams the difference first. The node need not have a
+ * ballot for this to happen: its master may have been re-elected without its vote.
  */
 function hasMoreUnreplayed(obs: Observation, own: Observation): boolean {
   return obs.received > own.received && !isSettled(obs);
@@ -56,14 +58,20 @@ function awaitReplay(k: Keeper, turn: Turn, e: Election, link: Link): void {
   if (!helpReplay(k, turn, e, link)) observe(k, turn, link, 20);
 }
 
-/** What it has; else what it is about to get from here. And what it may make itself. */
+/**
+ * The origins for a follower's new ballot: its own unrecorded promotion, or else the one it is about to
+ * receive from this node, and any promotion that it was asked for itself.
+ */
 function originsOfFollower(obs: Observation, own: Observation): readonly Origin[] {
   const kept = originsToKeep(obs);
   const unfinished = unfinishedOf(own);
   return unfinished === null || unfinishedOf(obs) !== null ? kept : [unfinished, ...kept];
 }
 
-/** Another history gets the ballot alone: it must not stream from here, and later elections must see this one. */
+/**
+ * A node of another history gets only the ballot. It must not stream from here, but later elections must see
+ * that this one took place.
+ */
 function pointAtSelf(
   k: Keeper,
   turn: Turn,
@@ -89,7 +97,10 @@ function pointAtSelf(
   e.sentTo.pointed.add(voter.name);
 }
 
-/** A writable leftover of an older epoch: its commits wait from now on; it follows nobody and counts for nothing. */
+/**
+ * Sets the commit hold on a server of an older epoch that is still writable. That server follows nobody and
+ * does not count as re-pointed.
+ */
 function holdLeftover(k: Keeper, turn: Turn, e: Election, link: Link): void {
   if (link.obs?.names === holdNames || e.sentTo.pointed.has(link.voter)) return;
   if (send(k, turn, link, { kind: 'set-names', names: holdNames })) e.sentTo.pointed.add(link.voter);

@@ -1,6 +1,9 @@
 /**
- * With a majority of votes: point every held node at this one, prove it by its WAL receiver, and find out whether any
- * acknowledged commit could be missing. Nothing here can be undone by an old decision: all goes through vote sessions.
+ * The `freeze` phase. With a majority of the votes, the candidate re-points those nodes to itself and
+ * verifies that by their WAL receivers. It then checks whether an acknowledged commit could be missing.
+ *
+ * Every change goes through the session that holds the vote, so no late statement of an earlier decision can
+ * undo it.
  */
 
 import { formatLsn } from '../formats/lsn.js';
@@ -45,10 +48,10 @@ import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
 import { awaitLease } from './voting.js';
 
-/** After that long, nodes that will not freeze are left out when the others suffice. */
+/** After this long, nodes that are not re-pointed yet are left out if the others are enough. */
 const freezeBoundMs = 1500;
 const catchUpBoundMs = 10_000;
-/** More than any lost half of a cluster uses up before it sees the other one again. */
+/** More epochs than the lost part of a cluster can use up before it meets the rest again. */
 const epochsOfTheLost = 1_000_000;
 
 export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
@@ -71,9 +74,9 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   const pointing = mayPoint(k, turn, e, others);
   for (const voter of others) freezeOne(k, turn, e, voter, self, pointing);
   for (const witness of ballotWitnesses(k, turn, e.epoch)) e.balloted.add(witness);
-  // While the others switch over, what the promotion needs to know.
+  // While the other nodes switch over, read the desired configuration, which the promotion needs.
   if (e.cause === 'failover' && !e.wishRead) send(k, turn, own, { kind: 'read-wish' });
-  // Before everything here is replayed its registry row may not be its last one.
+  // Until local replay has finished, a newer cluster state may still be in the WAL.
   if (own.obs === null || !isSettled(own.obs)) return waitForReplay(k, turn, e);
   const ahead = nodeAhead(k, e);
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
@@ -82,7 +85,10 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   settle(k, turn, e, others.length - missing.length);
 }
 
-/** Every held voter is looked at once more with its vote in hand: what was seen before, somebody else may have changed. */
+/**
+ * Polls each voter again now that its vote is held, because another worker may have changed it before.
+ * Returns true when all have answered.
+ */
 function pollHeld(k: Keeper, turn: Turn, e: Election, held: readonly Voter[]): boolean {
   let all = true;
   for (const voter of held) {
@@ -100,7 +106,10 @@ function keepMaster(k: Keeper, turn: Turn, e: Election, held: number): void {
   won(k, turn, e);
 }
 
-/** All frozen: own replay done, registry read after it, the old master silent, nobody missing. */
+/**
+ * The last checks before the promotion: the cluster state was read after local replay finished, the old
+ * master is silent, and no required node is missing.
+ */
 function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const own = ownLink(k);
   observe(k, turn, own, 3);
@@ -108,7 +117,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   if (obs === null || obs.registry === null || !seenSince(own, e.phaseAt)) return;
   const registry = rowInForce(k, obs.registry);
   if (standsAside(k, turn, e)) return;
-  // A timeline made in psql is ahead of a node that has the pause.
+  // Check both cluster states: after a manual promotion, this node is ahead of one that has the pause.
   const rows = [registry, k.registry ?? registry];
   if (e.cause === 'failover' && rows.some((row) => forbidsPromotion(row, k.settings.name, obs))) {
     note(k, turn, 'election-aborted', { why: 'the cluster is paused' });
@@ -124,14 +133,15 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   if (oldMasterAnswers(k, turn, e) || awaitLease(k, turn, e)) return;
   if (awaitLateRivals(k, turn, e, registry)) return;
   const heldNames = new Set(heldVoters(k).map((voter) => voter.name));
-  // Who has more of the timeline before shows as streaming each time it is refused (walreceiver.c); what this server sends tells.
+  // A node with more WAL of the previous timeline shows as streaming each time it is refused (walreceiver.c).
+  // So judge by what this server has sent to it.
   const strays = [...e.frozen].filter((name) =>
     isOnEarlierTimeline(k, name)
       ? !isKnownToFollow(k, name)
       : hasUnrecordedPromotion(obs) && !isServed(obs, name),
   );
   if (strays.length > 0 && !due(k, turn, e.phaseAt + 2 * freezeBoundMs)) return;
-  // Nobody knows what is on a log that cannot be compared with this one.
+  // A node whose WAL cannot be compared with this one's may have anything, so it does not count.
   const isKnown = (name: string) => {
     const theirs = linkOf(k, name)?.obs;
     return name === k.settings.name || (!!theirs && isComparable(theirs, obs));
@@ -159,8 +169,9 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
 }
 
 /**
- * Nodes that were promoted by hand before the end of this log. They cannot follow this node, and count as if they did:
- * this log has every commit that they confirmed, and from a later timeline they confirm no more.
+ * Nodes that were promoted by hand at a point before the end of this node's WAL. They cannot follow this
+ * node, but count as re-pointed. This node has every commit that they confirmed, and on a later timeline they
+ * confirm no more.
  */
 function forkedOff(k: Keeper, e: Election, ours: Observation): readonly string[] {
   return [...e.balloted].filter((name) => {
@@ -169,7 +180,7 @@ function forkedOff(k: Keeper, e: Election, ours: Observation): readonly string[]
   });
 }
 
-/** Somebody was elected since: this election was about another master. */
+/** Ends the election, because another master has been elected since it began. */
 function newerEpoch(k: Keeper, turn: Turn, e: Election): void {
   const master = k.registry?.master ?? 'nobody';
   if (e.cause === 'claim') return failClaim(k, turn, `${master} is master of epoch ${k.registry?.epoch}`);
@@ -178,8 +189,9 @@ function newerEpoch(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * Sync off: nothing says how much the master had beyond this node. But a witness that keeps a newer row says that the
- * master had gone on without it, T long or more, and with no other node to compare with only an operator may accept that.
+ * With sync off, nothing shows how much more WAL the master had than this node. But a witness with a newer
+ * cluster state shows that the master went on without this node for T or longer. With no other node to
+ * compare with, only an operator may accept that loss.
  */
 function wasLeftBehind(k: Keeper, turn: Turn, e: Election, registry: Registry, obs: Observation): boolean {
   if (registry.syncWished > 0 || obs.registry === null) return false;
@@ -194,8 +206,8 @@ function wasLeftBehind(k: Keeper, turn: Turn, e: Election, registry: Registry, o
 }
 
 /**
- * A majority that carries this election's ballot and whose logs can be compared with this one's: any later majority meets
- * it, so that an established row is never missed and no epoch is fought for twice.
+ * True if a majority has this election's ballot and has WAL that can be compared with this node's. Every
+ * later majority overlaps it, so no established cluster state is missed and no epoch is used twice.
  */
 function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): boolean {
   const behind = heldVoters(k).filter((voter) => {
@@ -220,7 +232,7 @@ function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
   abandon(k, turn, e, randomBetween(k, 500, 1500));
 }
 
-/** Replay that does not end (paused, conflicts) is helped once; after a bound the votes are given back. */
+/** Unblocks local replay once (a pause, recovery conflicts), and frees the votes if it does not finish. */
 function waitForReplay(k: Keeper, turn: Turn, e: Election): void {
   observe(k, turn, ownLink(k), 5);
   if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
@@ -238,7 +250,7 @@ function waitForReplay(k: Keeper, turn: Turn, e: Election): void {
   }
 }
 
-/** One more poll of the old master: if it answers as the newest epoch's master, it stays. */
+/** Polls the old master once more. If it answers as the master of the newest epoch, it stays master. */
 function oldMasterAnswers(k: Keeper, turn: Turn, e: Election): boolean {
   if (e.oldMaster === null || e.oldMaster === k.settings.name) return false;
   const link = linkOf(k, e.oldMaster);
@@ -253,14 +265,14 @@ function oldMasterAnswers(k: Keeper, turn: Turn, e: Election): boolean {
   return true;
 }
 
-/** A follow that was answered: everything asked for from now on shows its effect. */
+/** After a `follow` is answered, only a later poll can show that the node is re-pointed. */
 export function ingestFreeze(e: Election, arrived: Arrived): void {
   if (arrived.command.kind === 'follow') e.frozen.delete(arrived.voter);
 }
 
 /**
- * The epoch to fight for: above every ballot and every row of the held voters, by looks taken after their votes were.
- * True when a claim need not fight: all votes held, nothing newer anywhere.
+ * Chooses an epoch above every ballot and cluster state on the voters, as polled while holding their votes.
+ * Returns true if a claim can keep its epoch, because it has all votes and sees nothing newer.
  */
 export function chooseEpoch(k: Keeper, e: Election): boolean {
   const { registry } = k;
@@ -271,28 +283,30 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
   });
   e.outbid = new Set(held.map(({ name }) => name));
   const known = registry?.epoch ?? 0;
-  // Those who were given up may be a majority of the old cluster, and fight for epochs of their own: when they see this one, theirs is over.
+  // The voters that were given up may be a majority of the old cluster and elect masters of their own. A far
+  // higher epoch deposes those masters as soon as they see it.
   e.epoch = Math.max(known, ...seen) + (isForced(k) ? epochsOfTheLost : 1);
   const ours = ownLink(k).obs;
   e.keepEpoch =
     e.cause === 'claim' &&
     registry?.master === k.settings.name &&
     ours?.registry?.epoch === known &&
-    // Promoted in psql: only the row of an epoch gives a timeline its id.
+    // After a manual promotion a new epoch is needed, because only that gives the timeline its id.
     !hasUnrecordedPromotion(ours) &&
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
     held.every((voter) => tellsOfEpochs(k, voter)) &&
     isPromiseSeen(k) &&
     !registry.syncMembers.some((name) => mayHaveMissedBranch(k, name)) &&
-    // What is held back has to be let go by the way that ends with the names.
+    // With sync off, only the `names` phase lifts a commit hold, and a claim that keeps its epoch skips it.
     ((registry?.syncWished ?? 0) > 0 || ours.names !== holdNames);
   return e.keepEpoch;
 }
 
 /**
- * The held node that has most, if that is more than this one has, by looks taken while its vote is held. Who streams from a lesser one
- * first may get what the best one does not have, because its timeline branched off before, and cannot follow that one any more.
+ * The node with the most WAL, if it has more than this one, as polled while holding its vote. It must be the
+ * best node. From a lesser one the candidate may get WAL beyond the point where the best node's timeline
+ * forked, and could then no longer follow the best node.
  */
 export function nodeAhead(k: Keeper, e: Election): Link | null {
   const ours = ownLink(k).obs;
@@ -302,11 +316,11 @@ export function nodeAhead(k: Keeper, e: Election): Link | null {
     const link = linkOf(k, voter.name);
     if (voter.kind !== 'node' || voter.name === k.settings.name) continue;
     if (!link?.obs || !isFresh(k, e, link) || !isComparable(link.obs, ours)) continue;
-    // A writable server moves on: only what it flushed after the other's answer can be compared.
+    // A writable server keeps writing, so compare only its position from after the other node's answer.
     if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt) continue;
     if (leadsNowhere(k, link.obs)) continue;
     if (hasOwnWal(ours, link.obs) || (forksBefore(ours, link.obs) && !e.lossAccepted)) return link;
-    // Who streams from a master of before lets the commits go that wait there.
+    // Never stream from a former master that is still writable: that would release its waiting commits.
     if (e.cause === 'failover' && !link.obs.inRecovery && !hasUnrecordedPromotion(link.obs)) continue;
     const end = logEndOf(link.obs);
     if (compareWal(end, best?.end ?? logEndOf(ours)) > 0) best = { link, end };

@@ -1,6 +1,9 @@
 /**
- * The former master stands in for every member of R, because it has all that it acknowledged (I11). That is false
- * if it came back as a standby from a backup. It shows only until it has caught up, so it is remembered for the epoch.
+ * Detects a former master that lacks some of its own WAL.
+ *
+ * The former master stands in for every member of R, because it has all commits that it acknowledged (I11).
+ * That is false if it came back as a standby from a backup. The loss shows only until it has caught up, so
+ * the worker remembers it for the epoch.
  */
 
 import { hasOwnWal } from '../history/own-wal.js';

@@ -1,6 +1,7 @@
 /**
- * The first act of an epoch: its row with R and k, on a majority and on k members, only then the real names. Until then
- * nothing is acknowledged while sync is wished.
+ * The phases `epoch`, `establish` and `names`. The new master writes the cluster state with its R and k, and
+ * waits until a majority and k members have flushed it. Only then does it set the real
+ * synchronous_standby_names. While sync is desired, it acknowledges nothing before that.
  */
 
 import { streamsFrom } from '../detection/suspicion.js';
@@ -31,23 +32,30 @@ import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { won } from './new-master.js';
 import { stopLostBranches } from './stopping.js';
 
-/** How long the wished standbys of a promotion may take before its epoch starts degraded. */
+/** How long a promotion waits for its synchronous standbys before the epoch starts degraded. */
 const newSetBoundMs = 2000;
-/** How long commits wait for a member that reads an archive, where others have shown the promotion. It joins R when it has, too. */
+/**
+ * How long commits wait for a member that reads a WAL archive, when enough others show the promotion. That
+ * member joins R later, when it shows the promotion too.
+ */
 const unprovenBoundMs = 200;
-/** Then the votes are free for so long: a node that has to be rewound tries for its own every 250 ms. */
+/** How long the votes stay free. A node that has to be rewound tries for its local vote every 250 ms. */
 const leaveMs = 600;
 
-/** Sync wished: nothing is acknowledged without others, by the hold or by the names that are in force (of files with a mistake, the ones before). */
+/**
+ * True if sync is desired and this server acknowledges nothing alone, so that it may wait without votes. The
+ * commit hold or the synchronous_standby_names in force ensures that. If the configuration files have an
+ * error, the previous value stays in force.
+ */
 export function mayWait(k: Keeper, e: Election): boolean {
   const { registry } = k;
   if (registry === null || registry.syncWished === 0 || registry.master !== k.settings.name) return false;
   if (registry.syncNeeded > 0) return true;
-  // A standby has rested under hold. On a master one that shows may not be in force yet (P12).
+  // A standby had the commit hold all along. On a master it may show before it is in force (P12).
   return ownLink(k).obs?.names === holdNames && (e.cause === 'failover' || e.holdProven);
 }
 
-/** Those that can follow only when they are copied get their votes, and time to leave with them. */
+/** Frees the votes for a while, so that nodes that must be copied can take their own and begin. */
 export function letOthersLeave(k: Keeper, turn: Turn): void {
   keepWaiting(k, turn, 'less than a majority can follow this server', leaveMs);
 }
@@ -57,7 +65,7 @@ export function keepWaiting(k: Keeper, turn: Turn, why: string, pauseMs = 0): vo
   waitUnderHold(k, turn, pauseMs);
 }
 
-/** The wish on this node: its own files first, else what the registry remembers of the last master's. */
+/** The desired configuration: from this node's files, or else the last master's, from the cluster state. */
 export function wishFor(
   k: Keeper,
   registry: Registry,
@@ -73,27 +81,34 @@ export function wishFor(
   return wish.kind === 'refused' ? noWish : wish;
 }
 
-/** A claim inherits its standbys: who is away is given T, as on any master. */
+/** How long to wait for standbys. A claim keeps its R, so an absent member gets T, as under any master. */
 function patienceMs(k: Keeper, e: Election): number {
   return e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetBoundMs;
 }
 
-/** R and k of the new epoch: a claim keeps what is in force; a promotion takes the wished nodes frozen behind it. */
+/**
+ * R and k of the new epoch. A claim keeps those in force. A promotion takes the desired standbys that are
+ * re-pointed to it.
+ */
 function syncOfNewEpoch(k: Keeper, e: Election, registry: Registry): SyncRow {
   if (e.cause === 'claim') return withoutStrays(k, e, syncRowOf(registry));
   const wish = wishFor(k, registry, e.file, e.oldMaster);
-  // Whoever has those is no node, and nobody to be asked (foreign-names.ts).
+  // The setting names only standbys that are not nodes, which cannot be polled (foreign-names.ts).
   if (registry.syncWished === 0 && namesNobody(wish)) return syncRowOf(registry);
   const members = wish.members.filter((name) => e.frozen.has(name));
   return { wish: wish.text, members, needed: Math.min(wish.needed, members.length), wished: wish.needed };
 }
 
-/** Who is on a timeline before, and was not seen to follow in the freeze, may not be among the names (earlier-timeline.ts). */
+/**
+ * Leaves out the members that are on an earlier timeline and were not seen to follow in the `freeze` phase.
+ * They must not be in synchronous_standby_names (earlier-timeline.ts).
+ */
 function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
-  // Degraded: R names who may hold acknowledged commits, and no commit waits for them.
+  // When degraded, R lists the nodes that may have acknowledged commits, and no commit waits for them.
   if (row.needed === 0) return row;
   const members = row.members.filter((name) => {
-    // With what a host comes back that was never seen nobody knows; the connection to a lost one shows as streaming until wal_sender_timeout.
+    // A host that was never polled may come back with any WAL, so require a flush. Its status is no evidence:
+    // a lost standby shows as streaming until wal_sender_timeout.
     if (!linkOf(k, name)?.obs) return hasFlushedHeld(k, e, name);
     return !isOnEarlierTimeline(k, name) || e.frozen.has(name);
   });
@@ -101,7 +116,10 @@ function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
   return { ...row, members, needed: Math.min(row.needed, members.length) };
 }
 
-/** A worker that has just started sees the members one after the other. Too few without those: they are waited for. */
+/**
+ * A worker that has just started sees the members one after the other. Waits for the unseen ones if too few
+ * would be left without them.
+ */
 function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncRow): boolean {
   const unseen = row.members.flatMap((name) => linkOf(k, name) ?? []).filter(({ obs }) => obs === null);
   if (unseen.length === 0 || withoutStrays(k, e, row).needed >= row.needed) return false;
@@ -110,13 +128,16 @@ function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncRow): boolean 
   return !due(k, turn, e.phaseAt + patienceMs(k, e));
 }
 
-/** The proof of the hold has written WAL: who has flushed that follows now, though it may take no session of this worker. */
+/**
+ * Proving the commit hold wrote WAL. A standby that has flushed it follows this server now, even if it
+ * accepts no session from this worker.
+ */
 function hasFlushedHeld(k: Keeper, e: Election, name: string): boolean {
   const lsn = heldFrom.get(e)?.lsn ?? null;
   return lsn !== null && flushedBy(k, lsn).has(name);
 }
 
-/** What was there when the hold was known to be in force: later commits were not acknowledged. */
+/** The end of the WAL when the commit hold was known to be in force. No later commit was acknowledged. */
 const heldFrom = new WeakMap<Election, { readonly since: number; lsn: Lsn | null }>();
 
 function heldLsn(k: Keeper, turn: Turn, e: Election): Lsn | null {
@@ -129,8 +150,9 @@ function heldLsn(k: Keeper, turn: Turn, e: Election): Lsn | null {
 }
 
 /**
- * As for every member that leaves R: commits wait for certain, or a walsender with the names of before would let them go by that one, and the
- * rest has all there is.
+ * A member may leave R only when the commit hold is proven and the remaining members have all WAL. Without
+ * the proof, a walsender with the previous synchronous_standby_names could still release commits for that
+ * member.
  */
 function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
   const own = ownLink(k);
@@ -142,8 +164,9 @@ function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean
 }
 
 /**
- * Sync is wished by the newest row, by a row that lags, or by the files of this server. Whether these name a node is asked of the row in force, too: the
- * new epoch's row goes by that one, and the newest may be on no majority.
+ * True if sync is desired according to the newest cluster state, a lagging one, or this server's files.
+ * Whether the files name a node is also checked against the cluster state in force. The new epoch is based on
+ * that one, and the newest may not be on a majority.
  */
 export function willSync(k: Keeper, e: Election): boolean {
   const { registry } = k;
@@ -153,16 +176,22 @@ export function willSync(k: Keeper, e: Election): boolean {
   return registry.syncWished > 0 || isWished || lagsWithSync(k, e);
 }
 
-/** The row that ended sync may be on no majority. Who is elected next by the one before waits for no rival (rivals.ts). */
+/**
+ * True if a counted voter may still have sync on. The cluster state that switched it off may not be on a
+ * majority, and a candidate that goes by the previous one waits for no rival (rivals.ts).
+ */
 function lagsWithSync(k: Keeper, e: Election): boolean {
   const counted = [...heldVoters(k).map(({ name }) => name), ...e.balloted];
   const rows = counted.flatMap((name) => linkOf(k, name)?.obs?.registry ?? []);
   const ours = ownLink(k).obs?.registry ?? null;
-  // Between an older row and this one there may be one that wishes sync.
+  // Between an older cluster state and the local one there may be one in which sync is desired.
   return rows.some((row) => row.syncWished > 0 || (ours !== null && compareRegistry(row, ours) < 0));
 }
 
-/** Never older than the row that this election was judged by: a vote that came after that keeps the lease, and nobody has compared its log. */
+/**
+ * The cluster state on which the new epoch is based. It is never older than the one by which the election was
+ * judged: a vote that came later keeps the lease alive, but that voter's WAL was never compared.
+ */
 function basisOf(k: Keeper, { judgedBy }: Election, ours: Registry): Registry {
   return rowInForce(k, judgedBy !== null && compareRegistry(judgedBy, ours) > 0 ? judgedBy : ours);
 }
@@ -176,7 +205,7 @@ export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
   const isLess = e.sync.members.length < basis.syncMembers.length;
   if (e.cause === 'claim' && isLess && !mayLeaveOut(k, turn, e, e.sync)) {
     if (!due(k, turn, e.phaseAt + patienceMs(k, e) + newSetBoundMs)) return;
-    // Where the hold does not even show (a mistake in the files) no other names would take effect either.
+    // If the commit hold does not even show (an error in the files), no other value would take effect.
     e.sync = ownLink(k).obs?.names === holdNames ? { ...syncRowOf(basis), needed: 0 } : syncRowOf(basis);
   }
   const command: Command = {
@@ -189,11 +218,14 @@ export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
   if (send(k, turn, ownLink(k), command)) e.sent.add('epoch');
 }
 
-/** On a majority, and on k members of the new R: only then may the row say so. */
+/**
+ * Waits until the new cluster state is on a majority and on k members of the new R. Only then is its promise
+ * true.
+ */
 export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   const row = k.registry;
   if (e.writtenLsn === null || e.sync === null || row === null) return;
-  // Whoever must be copied before it can follow is let go as soon as others vote in its place.
+  // Free the vote of a node that must be copied as soon as other votes can replace it.
   tryVotes(
     k,
     turn,
@@ -204,7 +236,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   letLeave(k, turn, (voter) => isFencedNode(k, voter));
   watchArchiveReaders(k, turn, 3 + Math.min(250, (k.now - e.phaseAt) / 10));
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);
-  // A witness has no WAL behind the row: it may have it only when the members that the row promises have all of it.
+  // A witness has no WAL, so it gets the cluster state only when k members have all WAL up to it.
   if (isKept) tellWitnesses(k, turn, row);
   if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e)) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
@@ -219,23 +251,29 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   if (!isKept && leaveOutUnproven(k, turn, e, e.sync, e.writtenLsn)) return;
   const late = !isKept && due(k, turn, e.phaseAt + patienceMs(k, e));
   if (late && degrade(k, turn, e, e.sync)) return;
-  // Last: a look that waits for the flush keeps the session busy.
+  // This comes last, because a poll that waits for the flush keeps the session busy.
   observe(k, turn, ownLink(k), 3, awaitFlush(k, e.writtenLsn, e.sync));
 }
 
-/** k members have flushed `lsn`, and commits may go by the word of every member. */
+/** True if k members have flushed `lsn`, and every member's confirmations can be trusted. */
 function keepsPromise(k: Keeper, { members, needed }: SyncRow, lsn: Lsn): boolean {
   if (needed > 0 && members.some((name) => mayHaveMissedBranch(k, name))) return false;
   const flushed = flushedBy(k, lsn);
   return members.filter((name) => flushed.has(name)).length >= needed;
 }
 
-/** The new epoch begins without synchronous standbys; that row must be on a majority itself before the setting follows it. */
+/**
+ * Begins the epoch with k = 0. That cluster state must itself be on a majority before
+ * synchronous_standby_names follows it.
+ */
 function degrade(k: Keeper, turn: Turn, e: Election, present: SyncRow): boolean {
   return rewrite(k, turn, e, { ...present, needed: 0 });
 }
 
-/** Members that are slow to show the promotion leave R where the rest is enough. Not of a claim, whose hold is not proven. */
+/**
+ * Takes members that are slow to show the promotion out of R, if the rest is enough. A claim does not do
+ * this, because its commit hold is not proven.
+ */
 function leaveOutUnproven(k: Keeper, turn: Turn, e: Election, present: SyncRow, lsn: Lsn): boolean {
   const sync = { ...present, members: present.members.filter((member) => !mayHaveMissedBranch(k, member)) };
   if (e.cause === 'claim' || !keepsPromise(k, sync, lsn)) return false;
@@ -249,7 +287,10 @@ function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
   return true;
 }
 
-/** With sync off commits are acknowledged until then; they must not be any more when the votes are given back. */
+/**
+ * Sets and proves the commit hold. With sync off the server acknowledges commits until then, and it must have
+ * stopped doing so before the votes are freed.
+ */
 function isHoldProven(k: Keeper, turn: Turn, e: Election): boolean {
   if (e.holdProven) return true;
   send(
@@ -273,10 +314,12 @@ function isFencedNode(k: Keeper, voter: Voter): boolean {
 export function walkNames(k: Keeper, turn: Turn, e: Election): void {
   const { registry } = k;
   if (registry === null || e.sync === null || e.sent.has('names')) return;
-  // Off says the registry: what the user's own files say stands, it may be a wish that is not taken over yet.
+  // With sync off, the value in the operator's files applies. It may be a desired configuration that the
+  // cluster state does not record yet.
   const { method } = wishFor(k, registry, e.file, e.oldMaster);
   const names = e.sync.wished === 0 ? null : namesFor(e.sync, method);
-  // A claim that needed no hold has changed nothing there: what people have set meanwhile is read next.
+  // A claim that needed no commit hold has not changed the setting. The master will read any value that the
+  // operator has set meanwhile.
   if (names === null && e.cause === 'claim' && ownLink(k).obs?.names !== holdNames) return won(k, turn, e);
   if (send(k, turn, ownLink(k), { kind: 'set-names', names })) e.sent.add('names');
 }

@@ -1,4 +1,4 @@
-/** What a master knows when it has just become one. */
+/** The initial state of the master role, and the end of an election that was won. */
 
 import { noLsn } from '../formats/lsn.js';
 import { note, type Turn } from '../links/turn.js';
@@ -48,12 +48,15 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
   };
 }
 
-/** In a pause, without the lease: what it takes to go on as before. */
+/** The state of a master that continues without the lease during a pause. */
 export function newPausedMaster(k: Keeper): Master {
   return { ...newMaster(k, null, undefined), lapsedAt: k.now };
 }
 
-/** Master: what was learned on the way is kept, hooks run, the others are told by the registry's own notification. */
+/**
+ * Enters the master role with what the election has learned, and runs the hook after a promotion. The other
+ * workers learn of it through the registry's notification.
+ */
 export function won(k: Keeper, turn: Turn, e: Election): void {
   const { registry } = k;
   if (registry === null) throw new Error('invariant: nobody wins an election without a registry');
@@ -72,7 +75,8 @@ export function won(k: Keeper, turn: Turn, e: Election): void {
   k.brokenElections = 0;
   k.leads = true;
   k.role = newMaster(k, promoted ? e.oldMaster : null, promoted ? e.file : undefined);
-  // The names of a row that was just established, whatever the last looks at the others show (altered-names.ts).
+  // This synchronous_standby_names belongs to a cluster state that was just established. So it is safe,
+  // whatever the last observations of the other voters show (altered-names.ts).
   const names = e.sync?.wished === 0 ? '' : (k.own.obs?.names ?? null);
   k.safeNames = e.keepEpoch ? null : names;
   if (promoted) {

@@ -1,4 +1,7 @@
-/** Promotions that no row tells of, as the master of before meets them: they never got one, or its voters have lost theirs. */
+/**
+ * How a former master treats promotions that no cluster state records. Either the promotion never wrote one,
+ * or the voters have lost theirs.
+ */
 
 import { isPointedAt } from '../detection/following.js';
 import { hasOwnWal } from '../history/own-wal.js';
@@ -10,10 +13,15 @@ import type { Keeper } from '../model/state.js';
 import { compareRegistry, type Observation, type Registry, type Voter } from '../model/types.js';
 
 /**
- * Has that node followed such a promotion, and is this one the master of the row in force, with its data? With sync wished nothing was
- * acknowledged on that branch, or somebody of this majority had its row. So it does not count as ahead, though its timeline is the later one:
- * its server votes, gets the ballot alone, and is copied from here. The promoted one may be unable to lead for good: it branched off before
- * the end of a member of R, or has removed WAL that one needs.
+ * True if the other node followed an unrecorded promotion, and this node is the master of the cluster state
+ * in force and has its data.
+ *
+ * With sync desired, nothing was acknowledged on that branch: otherwise a voter of this majority would have
+ * its cluster state. So the other node is not ahead, although its timeline is later. It votes, gets only the
+ * ballot, and is copied from here.
+ *
+ * Waiting for the promoted server is no alternative, because it may never be able to lead. It may have forked
+ * before the end of the WAL of a member of R, or removed WAL that a member needs.
  */
 function isOvertaken(k: Keeper, theirs: Observation): boolean {
   const ours = ownLink(k).obs;
@@ -21,16 +29,20 @@ function isOvertaken(k: Keeper, theirs: Observation): boolean {
   if (ours === null || registry === null || registry.master !== k.settings.name) return false;
   if (registry.syncWished === 0 || ours.registry?.epoch !== registry.epoch) return false;
   if (hasUnrecordedPromotion(ours) || !isSettled(ours)) return false;
-  // The promotion was judged by their row: with sync off it acknowledged at once.
+  // The promotion went by the other node's cluster state. With sync off, it acknowledged commits at once.
   if (theirs.registry === null || theirs.registry.syncWished === 0 || theirs.registry.epoch > registry.epoch)
     return false;
-  // What people changed there before it had its row (add_node, pause) is committed, and may be on a majority.
+  // An operator's change on that branch (add_node, pause) is committed even before the epoch is written, and
+  // may be on a majority.
   if (compareRegistry(theirs.registry, ours.registry) > 0 && !isOnNoMajority(k, theirs.registry))
     return false;
   return hasUnrecordedPromotion(theirs) && isSettled(theirs) && theirs.timeline > ours.timeline;
 }
 
-/** Voters that were looked at with their votes in hand, and have replayed all they have, show that a majority has not got that row. */
+/**
+ * True if a majority lacks that cluster state. A voter counts only if it has replayed all its WAL, and was
+ * polled while this worker held its vote.
+ */
 function isOnNoMajority(k: Keeper, row: Registry): boolean {
   const without = heldVoters(k).filter(({ name }) => {
     const link = linkOf(k, name);
@@ -40,7 +52,10 @@ function isOnNoMajority(k: Keeper, row: Registry): boolean {
   return without.length >= neededVotes(k);
 }
 
-/** A branch that nobody has to wait for, catch up with or spare, though it may look longer than this node's log. */
+/**
+ * True for a branch that no candidate has to wait for, catch up with or preserve, even if it seems longer
+ * than this node's WAL.
+ */
 export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
   const ours = ownLink(k).obs;
   return (
@@ -48,29 +63,33 @@ export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
   );
 }
 
-/** Its branch is passed by, but not the row from before that branch: it may be established, and that node the only one of this majority to have it. */
+/**
+ * The election may pass over a node's branch, but not a newer cluster state from before that branch. That
+ * state may be established, and the node may be the only one of this majority that has it.
+ */
 export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
   const ours = ownLink(k).obs;
   if (!ours?.registry || theirs.registry === null) return false;
   const row = rowInForce(k, ours.registry);
-  // A later timeline makes this log the one that is ahead, though somebody may have made it in psql while the master went on.
+  // A later timeline puts this node ahead, but it may be a manual promotion while the master went on.
   if (hasUnrecordedPromotion(ours) && hasNewerQuorums(theirs, row)) return true;
   return compareRegistry(theirs.registry, row) > 0 && leadsNowhere(k, theirs);
 }
 
-/** On a timeline that this node lacks, and not one that leads nowhere. */
+/** True if the other node is on a timeline that this node lacks and cannot pass over. */
 export function hasLaterTimeline(k: Keeper, theirs: Observation): boolean {
   return theirs.timeline > (ownLink(k).obs?.timeline ?? 0) && !leadsNowhere(k, theirs);
 }
 
-/** A promotion without a row, which this node lacks and may have to wait for. */
+/** True if the other node has an unrecorded promotion that this node lacks and may have to wait for. */
 export function isUnfinishedAhead(k: Keeper, theirs: Observation): boolean {
   return hasUnrecordedPromotion(theirs) && hasLaterTimeline(k, theirs);
 }
 
 /**
- * The master of before has a majority, and among it such a promotion with a change of the registry. The votes that are left can be had,
- * once whoever stands beside this node gives up, and may show that no majority has that change.
+ * True if this node is the former master, and one of the voters it holds has an unrecorded promotion that
+ * changed the registry. The remaining votes become free when the competing candidate gives up. They may show
+ * that the change is not on a majority.
  */
 export function needsMoreVotes(k: Keeper): boolean {
   if (k.registry?.master !== k.settings.name) return false;
@@ -79,7 +98,10 @@ export function needsMoreVotes(k: Keeper): boolean {
   return isAhead && links.some((link) => link?.session === 'open' && link.vote === null);
 }
 
-/** Who has no row any more tells nothing of later epochs. A standby that is still pointed here does, while its row is locked: no election has counted it. */
+/**
+ * True if the voter would show a later epoch. One that has lost its cluster state would not. A standby that
+ * still points here counts even while its cluster state is locked, because no other election has counted it.
+ */
 export function tellsOfEpochs(k: Keeper, voter: Voter): boolean {
   const obs = linkOf(k, voter.name)?.obs;
   const self = voterNamed(k, k.settings.name);

@@ -1,6 +1,7 @@
 /**
- * From "nothing can be missing" to "this node is master": fencing_command, promote under hold, write the epoch, wait
- * until it is established, only then the real names. After pg_promote was sent there is no way back but fencing.
+ * The phases after the candidate has shown that no commit is missing. It runs fencing_command, promotes under
+ * the commit hold, establishes the epoch, and only then sets the real synchronous_standby_names. Once
+ * pg_promote was sent, the only way back is to fence the server.
  */
 
 import { nowhereConninfo } from '../detection/following.js';
@@ -24,17 +25,20 @@ import { won } from './new-master.js';
 import { hasLetGo } from './voting.js';
 
 /**
- * Replay is done by then. But with a restore_command PostgreSQL looks into the archive some times more, and a host that is gone with the
- * master's site is asked for a minute each time. While the votes are held nobody else can be elected, and a server ended here may not stand again.
+ * The limit is long although replay has finished. With a restore_command, PostgreSQL tries the archive a few
+ * more times, and each try takes a minute if that host was lost with the master's site. There is a limit
+ * because nobody else can be elected while the votes are held. A server that is ended here may be unable to
+ * stand again.
  */
 const promoteBoundMs = 300_000;
-/** What was frozen is found so once more within that time, or the election begins anew. */
+/** Every re-pointed node must be confirmed once more within this time, or the election starts again. */
 const renewBoundMs = 3000;
 
-/** Nothing can be missing: with which phase the promotion begins. */
+/** The phase that follows once no commit can be missing. */
 export function firstOfPromotion(k: Keeper, e: Election): ElectionPhase {
   if (e.cause === 'claim') return 'epoch';
-  // Its worker has ended its server and given the votes back: there is nothing to fence.
+  // In a switchover the old master's worker has stopped its server and freed the votes. Nothing needs
+  // fencing.
   const given =
     e.oldMaster !== null && isHandedTo(k.registry, k.settings.name) && hasLetGo(k, e, e.oldMaster);
   const wantsHook = k.settings.fencingCommand && e.oldMaster !== k.settings.name && !given;
@@ -44,7 +48,8 @@ export function firstOfPromotion(k: Keeper, e: Election): ElectionPhase {
 export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
   const fenceable =
     e.sent.has('promote') || e.phase === 'epoch' || e.phase === 'establish' || e.phase === 'names';
-  // Votes were lost unnoticed. What follows takes the newest row for that of this epoch.
+  // A newer epoch means that votes were lost unnoticed. The code below takes the newest cluster state to be
+  // that of this epoch.
   if (k.registry !== null && k.registry.epoch > e.epoch) {
     const why = `${k.registry.master} is master of epoch ${k.registry.epoch}`;
     if (fenceable) return fail(k, turn, why);
@@ -83,7 +88,7 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
   }
 }
 
-/** Nodes counted as frozen may not be in anybody else's hands until the promotion. */
+/** The candidate must hold the vote of every re-pointed node until the promotion. */
 function frozenHeld(k: Keeper, e: Election): boolean {
   const held = new Set(heldVoters(k).map((voter) => voter.name));
   return [...e.frozen].every((name) => held.has(name));
@@ -94,7 +99,10 @@ function fail(k: Keeper, turn: Turn, why: string): void {
   retire(k, turn);
 }
 
-/** Waits for a lease, for replay or for fencing_command may lie between an accepted loss and now: the word is read once more in this phase. */
+/**
+ * Reads a failover request that accepts a loss once more in this phase. The operator may have cancelled it
+ * during a wait for a lease, for replay or for fencing_command.
+ */
 function awaitsFailoverRequest(k: Keeper, turn: Turn, e: Election): boolean {
   if (!e.lossAccepted) return false;
   const own = ownLink(k);
@@ -102,7 +110,10 @@ function awaitsFailoverRequest(k: Keeper, turn: Turn, e: Election): boolean {
   return !e.sent.has('word') || own.busy?.command.kind === 'read-word';
 }
 
-/** One at a time: the command of an election that was given up may still run, and what it did then says nothing of now. */
+/**
+ * Runs one fencing_command at a time. That of an abandoned election may still be running, and its result
+ * proves nothing for this one.
+ */
 function askFencing(k: Keeper, turn: Turn, e: Election): void {
   if (e.hookAsked || k.fencingRuns || awaitsFailoverRequest(k, turn, e)) return;
   e.hookAsked = true;
@@ -118,13 +129,17 @@ function askFencing(k: Keeper, turn: Turn, e: Election): void {
   });
 }
 
-/** End sessions (recovery conflicts), hold, renew every vote once more, promote, see it leave recovery. */
+/**
+ * Holds commits, ends sessions (recovery conflicts), renews every vote once more, promotes, and waits for the
+ * end of recovery.
+ */
 function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   if (e.sent.has('promote')) {
     if (seenSince(own, e.phaseAt) && own.obs?.inRecovery === false) {
       note(k, turn, 'promoted', { tookMs: Math.round(k.now - e.phaseAt) });
-      // Its stream has gone on until the request. Whoever finds that row takes every rival to be under hold (rivals.ts).
+      // The server kept streaming until pg_promote, so sync may have been switched on meanwhile. A candidate
+      // that sees that cluster state assumes that every rival holds its commits (rivals.ts).
       if (e.sent.has('without hold') && (own.obs.registry?.syncWished ?? 0) > 0)
         return fail(k, turn, 'sync was switched on in the last moment, and commits are not held');
       enterPhase(k, e, 'epoch');
@@ -136,7 +151,7 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
     return;
   }
   prepareOwnServer(k, turn, e);
-  // Asked for at once, so that the answers of the others come while the own server is busy.
+  // Send the renewals now, so that the other voters answer while the local server is busy.
   const renewed = allRenewed(k, turn, e);
   if (!renewed && due(k, turn, e.phaseAt + renewBoundMs)) {
     note(k, turn, 'election-aborted', { why: 'a node that followed this one does so no more' });
@@ -157,10 +172,12 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
     own.obs?.primaryConninfo ?? '',
     ballotText(e.epoch, originsOfPromotion(e, own.obs)),
   );
-  // What is in force may be out of the file: a reset whose reload got lost would come with the next one.
+  // Write the commit hold even if it is in force. It may be missing from the file after a reset whose reload
+  // was lost, and the next reload would lift it.
   const names = willSync(k, e) ? holdNames : null;
   if (!send(k, turn, own, { kind: 'promote', conninfo, names })) return;
-  // A startup process that hangs leaves its stream alone: the old master could be back, and count this server among its standbys.
+  // A hung startup process does not stop its WAL receiver. The old master could return and count this server
+  // among its standbys.
   if (own.obs?.walReceiver != null) turn.effects.push({ kind: 'end-wal-receiver' });
   e.sent.add('promote');
   if (!willSync(k, e)) e.sent.add('without hold');
@@ -168,8 +185,9 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * Somebody may point this server elsewhere, under a ballot of theirs, before it has left recovery: then this tells whose
- * timeline it makes, beside what it has already without a row.
+ * The origins for the candidate's own ballot: the timeline it is about to create, and any unrecorded
+ * promotion it already has. Another candidate may re-point this server under another ballot before it has
+ * left recovery. The origins then show which election created its timeline.
  */
 function originsOfPromotion(e: Election, obs: Observation | null): readonly Origin[] {
   if (obs === null) return [];
@@ -178,7 +196,10 @@ function originsOfPromotion(e: Election, obs: Observation | null): readonly Orig
   return unfinished === null ? [promised] : [unfinished, promised];
 }
 
-/** The wish read, commits held, sessions ended that could block replay: one command after the other. */
+/**
+ * Reads the desired configuration, sets the commit hold, and ends sessions that could block replay. Sends one
+ * command per call.
+ */
 function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   const mustHold = willSync(k, e) && own.obs?.names !== holdNames && !e.sent.has('hold');
@@ -193,7 +214,10 @@ function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
     e.sent.add('end-sessions');
 }
 
-/** A majority of the votes answered a renewal that was sent in this phase, on the sessions held since the vote. */
+/**
+ * True if a majority of the votes has answered a renewal sent in this phase, on the sessions that got those
+ * votes.
+ */
 function allRenewed(k: Keeper, turn: Turn, e: Election): boolean {
   const self = voterNamed(k, k.settings.name);
   const renewed = heldVoters(k).filter((voter) => {
@@ -204,9 +228,9 @@ function allRenewed(k: Keeper, turn: Turn, e: Election): boolean {
       send(k, turn, link, { kind: 'renew' });
       return false;
     }
-    // A look renews as well, and shows that nobody has pointed it elsewhere meanwhile.
+    // A poll also renews the vote, and shows that nobody has pointed the node elsewhere meanwhile.
     if (self !== undefined && seenSince(link, e.phaseAt) && isFrozen(link, self, e.epoch)) return true;
-    // Its receiver may just be starting anew under the ballot: once more.
+    // Its WAL receiver may just be restarting under the new ballot, so poll again.
     observe(k, turn, link, 5);
     return false;
   });
@@ -236,7 +260,8 @@ export function ingestPromotion(
   if (answer.kind === 'wish') {
     e.file = answer.file;
     e.wishRead = true;
-    // Here a hold would never end, and nobody would see that this server was asked to promote. Whoever has files that work goes first.
+    // With an error in the files, the commit hold could never be lifted, and nobody could see that this
+    // server was asked to promote. Let a node with working files go first.
     if (!answer.readable && e.cause === 'failover' && !e.sent.has('promote')) {
       note(k, turn, 'election-aborted', { why: 'the configuration files of this server have a mistake' });
       return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'the files to be mended');
@@ -249,7 +274,8 @@ export function ingestPromotion(
     e.flushedAt = null;
     if (e.phase === 'epoch') enterPhase(k, e, 'establish');
   } else if (command.kind === 'set-names' && answer.kind === 'busy') {
-    // They did not take effect: asked for again. (A claim goes on without the hold where nobody else has fought for an epoch.)
+    // The value did not take effect, so send it again. A claim goes on without the commit hold if no other
+    // node has stood for an epoch.
     e.sent.delete('names');
     e.sent.delete('hold');
   } else if (e.phase === 'names' && command.kind === 'set-names') won(k, turn, e);

@@ -1,7 +1,10 @@
 /**
- * Sync off: who fought for an epoch since the last row may have been promoted, and acknowledges at once. Its votes may be
- * free on their voters' side while it still believes in them (reset connections), so its lease is waited for like a
- * master's. One that met a row that wishes sync acknowledges nothing before its own row is on a majority, and that row is seen.
+ * Waits for rivals: nodes that stood for an epoch since the last cluster state, and may have been promoted.
+ *
+ * With sync off, a rival acknowledges commits at once. After a connection reset, its votes may be free on the
+ * voters while it still trusts them. So the candidate waits for its lease as for a master's. A rival that saw
+ * sync desired needs no wait. It acknowledges nothing until its cluster state is on a majority, where this
+ * election would see it.
  */
 
 import { followsNobody, isPointedAt } from '../detection/following.js';
@@ -16,14 +19,14 @@ import type { Arrived, Keeper, Link } from '../model/state.js';
 import type { Registry, Voter } from '../model/types.js';
 import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
 
-/** The votes are kept meanwhile. */
+/** True while a rival may still have a lease. The candidate keeps its votes meanwhile. */
 export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
   const until = rivalsEndAt(k, e);
   e.rivalsUntil = until;
   if ((k.registry?.syncWished ?? 0) > 0 && foughtOver(k).every(showedSyncToRival)) return false;
   if (k.now >= until) {
     if (!e.sent.has('rivals')) return false;
-    // What was looked at before the wait says nothing any more.
+    // Observations from before the wait are out of date.
     e.startedAt = k.now;
     enterPhase(k, e, 'freeze');
     return true;
@@ -39,13 +42,16 @@ export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
   return isWaiting(k, turn, e, until);
 }
 
-/** The row in force says that sync is off, and what was known before was older: the rivals of that time are waited for now. */
+/**
+ * Waits for the rivals after all, if the cluster state in force has sync off. `awaitRivals` may have skipped
+ * the wait because of an older one.
+ */
 export function awaitLateRivals(k: Keeper, turn: Turn, e: Election, row: Registry): boolean {
   if (row.syncWished > 0 || k.now >= e.rivalsUntil) return false;
   return isWaiting(k, turn, e, e.rivalsUntil);
 }
 
-/** Everybody is looked at meanwhile, and the votes are kept. */
+/** Keeps the votes and polls all voters until `until`. */
 function isWaiting(k: Keeper, turn: Turn, e: Election, until: number): boolean {
   if (e.cause === 'claim') holdMeanwhile(k, turn, e);
   watchVoters(k, turn);
@@ -53,26 +59,30 @@ function isWaiting(k: Keeper, turn: Turn, e: Election, until: number): boolean {
 }
 
 /**
- * The ballot of this election is on that voter. One that was sent and not answered may have got lost: then what is seen there later is
- * of somebody who fought for the same epoch.
+ * Records that this election's ballot is on the voter. Only an answered write counts. An unanswered one may
+ * have been lost, and a ballot seen there later may belong to another candidate for the same epoch.
  */
 export function ingestBallot(k: Keeper, e: Election, { voter, command, answer }: Arrived): void {
   const link = linkOf(k, voter);
   if (link === undefined || answer.kind === 'busy' || e.epoch === 0) return;
-  // It has taken the place of a rival's that was not waited for: the next round may know that sync is off.
+  // The ballot replaced that of a rival whose lease was not waited for. Leave it unrecorded, because the next
+  // round may learn that sync is off.
   if (k.now < e.rivalsUntil) return;
   const isPointed = command.kind === 'follow' && ballotOf(command.conninfo) === e.epoch;
   if (isPointed || (command.kind === 'write-witness' && command.ballot === e.epoch)) link.foughtFor = e.epoch;
 }
 
-/** A vote has come after the epoch was chosen, and its voter was counted in an election that this one knew nothing of. */
+/**
+ * True if a vote arrived after the epoch was chosen, and its voter has the ballot of an election that this
+ * one did not know of.
+ */
 export function meetsLateBallot(k: Keeper, e: Election): boolean {
   const late = heldVoters(k).filter(({ name }) => !e.outbid.has(name));
   for (const { name } of late) e.outbid.add(name);
   return late.some(({ name }) => (linkOf(k, name)?.obs?.ballot ?? 0) > e.baseEpoch);
 }
 
-/** Held voters that show a ballot above every row that is not this worker's own: somebody fought for that epoch. */
+/** The held voters with another worker's ballot above every known epoch. Some node stood for that epoch. */
 function foughtOver(k: Keeper): readonly Link[] {
   const epoch = k.registry?.epoch ?? 0;
   return heldLinks(k).filter(
@@ -80,15 +90,22 @@ function foughtOver(k: Keeper): readonly Link[] {
   );
 }
 
-/** Else the row that switched sync on may have been on no majority, and whoever wrote that ballot was promoted without the hold (`willSync`). */
+/**
+ * True if this voter's cluster state has sync desired. If not, the state that switched sync on may have
+ * missed a majority, and the author of the ballot may have been promoted without the commit hold
+ * (`willSync`).
+ */
 function showedSyncToRival({ obs }: Link): boolean {
   return (obs?.registry?.syncWished ?? 0) > 0;
 }
 
-/** Nodes that may be promoted, or were: neither held in recovery, unless they were asked to leave it, nor known to have resigned. */
+/**
+ * The nodes that may have been promoted, or still may be. A node is ruled out if it has resigned. It is also
+ * ruled out if this worker holds its vote, and it is a standby that was not asked to promote.
+ */
 function rivals(k: Keeper, e: Election): readonly Voter[] {
   const held = new Set(heldVoters(k).map(({ name }) => name));
-  // The row that took its vote away, or gave it one, may be on no majority.
+  // The cluster state that removed or added a node's vote may not be on a majority.
   const before = foughtOver(k).flatMap(({ obs }) => [...everybody(obs?.registry ?? null).values()]);
   const all = new Map([...before, ...votersOf(k)].map((voter) => [voter.name, voter]));
   return [...all.values()].filter(({ kind, name }) => {
@@ -99,10 +116,14 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
   });
 }
 
-/** It was pointed at a candidate that no row names any more: that one's stream may have brought its removal, and it was promoted all the same. */
+/**
+ * True if the voter points at a candidate that no cluster state lists any more. That candidate may have
+ * received its own removal and been promoted all the same.
+ */
 function followsUnknown(k: Keeper, { obs }: Link): boolean {
   if (obs === null || obs.primaryConninfo.trim() === '') return false;
-  // Who has got the promotion leaves such a source by itself (leaving.ts), and nothing tells any more whom it followed.
+  // A standby that has received the promotion leaves such a source by itself (leaving.ts). Nothing then shows
+  // which node it followed.
   if (followsNobody(obs)) return hasUnrecordedPromotion(obs) && obs.inRecovery;
   return ![...votersOf(k), ...everybody(obs.registry).values()].some((node) => isPointedAt(obs, node));
 }

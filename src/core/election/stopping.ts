@@ -1,6 +1,7 @@
 /**
- * Ending streams under the ballot of an election that no row tells of, before a new ballot is written (following.ts). What a node gets
- * in between it would pass off as of the new election, and so would whoever follows it.
+ * Ends a node's stream before it gets a new ballot, if its present ballot is of an election that no cluster
+ * state records (following.ts). Otherwise WAL that it receives in between would be attributed to the new
+ * election, on that node and on all that follow it.
  */
 
 import {
@@ -23,24 +24,27 @@ import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
 import { abandon, isUnderHold } from './election-round.js';
 import { isUnfinishedAhead } from './overtaken.js';
 
-/** Replay that blocks the switch of the stream is helped along after that. */
+/** After this long, the worker unblocks replay that keeps a node from switching its stream. */
 export const resumeAfterMs = 300;
-/** Outside an election a node whose stream is to end is looked at so often. */
+/** Outside an election, the poll interval for a node whose stream has to end. */
 export const stoppedPollMs = 100;
 const ownStopBoundMs = 3000;
-/** Those that go on for longer are left as they are: a cluster must not wait for them. Before freezeBound, or nobody pointed then could follow in time. */
+/**
+ * The election stops waiting for other nodes' streams to end after this long. It must be below
+ * `freezeBoundMs`, or a node that is re-pointed afterwards could not follow in time.
+ */
 const othersBoundMs = 1000;
 
-/** When each was last seen not to have stopped. */
+/** When each node was last seen not to have stopped. */
 const stoppedAfter = new WeakMap<Link, number>();
-/** A receiver that was just being started does not show, and may bring something before it ends (P37). */
+/** A WAL receiver that is just starting does not show yet, and may receive WAL before it ends (P37). */
 const restMs = 100;
 
 export function noteNotStopped(k: Keeper, link: Link): void {
   stoppedAfter.set(link, k.now);
 }
 
-/** It was told to stop, and shows no stream: is that for good? */
+/** For a node that was told to stop and shows no stream: true once that has lasted for `restMs`. */
 export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
   const restsFrom = (stoppedAfter.get(link) ?? Number.NEGATIVE_INFINITY) + restMs;
   if (link.obsAt >= restsFrom) return true;
@@ -48,13 +52,16 @@ export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
   return false;
 }
 
-/** Since when each is seen to wait for WAL at one position. */
+/** Since when each node has been seen waiting for WAL at the same position. */
 const waits = new WeakMap<Link, { readonly replayed: Lsn; readonly since: number }>();
 
 /**
- * Its receiver may have met the end of its timeline, in the promotion of the election whose ballot it has. The next one then shows as received only
- * what it brings itself, and replay ends there while it streams (P45). So all that is on its disk is replayed first, while it follows nobody; for a
- * moment it waits before that, too, for a receiver that fails.
+ * True if the node might report less WAL than it has. Its receiver may have reached the end of its timeline,
+ * at the promotion of the election whose ballot it has. The next receiver then reports only what it receives
+ * itself, and replay stops there while it streams (P45).
+ *
+ * So the node first replays all WAL on its disk, while it follows nobody. It must be seen waiting for
+ * `restMs`, because it also waits briefly for a receiver that fails.
  */
 export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): boolean {
   if (!hasOpenBallot(obs, epoch)) return false;
@@ -65,7 +72,7 @@ export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): b
   return true;
 }
 
-/** Replay that does not end is what people can do something about: it is named. */
+/** Explains why no majority follows. It names nodes whose replay is stuck, which an operator can fix. */
 export function whyNoMajority(k: Keeper, e: Election): string {
   const replaying = heldVoters(k).filter(({ kind, name }) => {
     const obs = linkOf(k, name)?.obs;
@@ -82,8 +89,8 @@ export function whyNoMajority(k: Keeper, e: Election): string {
 }
 
 /**
- * This node may itself still receive the promotion of an election before, and pass it on to whoever follows it, under the ballot of
- * this one. So its own stream ends first.
+ * Ends the local stream first, and returns true until it has ended. This node may still receive the promotion
+ * of an earlier election, and would pass it on to its followers under this election's ballot.
  */
 export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Voter): boolean {
   const own = ownLink(k);
@@ -92,7 +99,7 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
     const conninfo = stoppedConninfo(self, own.obs.primaryConninfo);
     if (!e.sent.has('stopped') && send(k, turn, own, { kind: 'follow', conninfo })) e.sent.add('stopped');
   } else if (due(k, turn, e.phaseAt + resumeAfterMs) && !e.sent.has('own receiver ended')) {
-    // Its replay is stuck, and keeps the old stream alive.
+    // Local replay is stuck, which keeps the old stream alive.
     e.sent.add('own receiver ended');
     turn.effects.push({ kind: 'end-wal-receiver' });
   }
@@ -106,9 +113,11 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
 }
 
 /**
- * All first: one that is pointed already passes on what it gets to those that still follow it. And nobody while one of them has an
- * unfinished promotion that this node lacks: who gets what was written here after that had branched off can never follow it. Nor where this
- * node has WAL of its own: that would be written over theirs.
+ * True if nodes may be re-pointed now. No node is re-pointed in these cases:
+ * - Some node's stream has yet to end. A re-pointed node passes WAL on to those that still follow it.
+ * - Some node has an unrecorded promotion that this node lacks. A node that receives WAL written here after
+ *   that fork can never follow it.
+ * - This node has WAL of its own (own-wal.ts), which would overwrite theirs.
  */
 export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Voter[]): boolean {
   if (wouldAcknowledge(k, e)) return false;
@@ -125,9 +134,13 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
 }
 
 /**
- * A claim whose names of before are in force, after somebody has fought for an epoch. A node that is pointed here would let commits go before the
- * new row is established, and a row of that election, should there be one, is newer than they are. The same where a member of R may be unable to follow.
- * Once the hold shows, a new walsender counts for nothing. Nor is its row written before: above that one the ballot would be none to wonder at.
+ * True for a claim that must wait for the commit hold, because its previous synchronous_standby_names is in
+ * force and another node has stood for an epoch. A node re-pointed here would release commits before the new
+ * cluster state is established. If that other election wrote a cluster state, it would be newer than those
+ * commits. The same applies if a member of R may be unable to follow.
+ *
+ * Once the hold shows, a new walsender releases nothing. The claim does not write its cluster state earlier
+ * either, because a higher epoch would hide the other election's ballot.
  */
 export function wouldAcknowledge(k: Keeper, e: Election): boolean {
   if (e.cause !== 'claim' || !meetsSync(k)) return false;
@@ -136,15 +149,15 @@ export function wouldAcknowledge(k: Keeper, e: Election): boolean {
 }
 
 /**
- * This node is about to receive a promotion without a row, and would pass it on to the nodes that follow it: false until
- * those held follow nobody.
+ * Stops the streams of the held nodes, and returns false until they follow nobody. This node is about to
+ * receive an unrecorded promotion, and would pass it on to its followers.
  */
 export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
   let stopped = true;
   for (const voter of heldVoters(k)) {
     const link = linkOf(k, voter.name);
     if (voter.kind !== 'node' || voter.name === k.settings.name || !link?.obs?.inRecovery) continue;
-    // A look from before may be older than what points it at this one.
+    // An earlier observation may predate the command that pointed the node here.
     const isNew = seenSince(link, e.phaseAt);
     if (!isNew) observe(k, turn, link, 0);
     else if (!isStopped(link.obs)) stopFirst(k, turn, e, link, link.obs, voter);
@@ -155,8 +168,8 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
 }
 
 /**
- * A vote that came after the promotion. Whom that node follows may be copied from here, and without the vote its own worker cannot take it
- * away from there.
+ * Ends the stream of a node of another history whose vote arrived after the promotion. Its source may be
+ * copied from here. Its own worker cannot take it off that source, because this worker holds its vote.
  */
 export function stopLostBranches(k: Keeper, turn: Turn, e: Election): void {
   const ours = ownLink(k).obs;
@@ -185,7 +198,10 @@ export function stopFirst(
   } else if (!helpReplay(k, turn, e, link)) observe(k, turn, link, 3);
 }
 
-/** Ends client sessions there: only where it is replay that keeps the server from its new source. */
+/**
+ * Unblocks replay by ending client sessions on the node. Does so only if it is replay that keeps the server
+ * from its new source.
+ */
 export function helpReplay(k: Keeper, turn: Turn, e: Election, link: Link): boolean {
   if (link.obs !== null && isSettled(link.obs) && !link.obs.replayPaused) return false;
   if (k.now - e.phaseAt <= resumeAfterMs || e.sentTo.resumed.has(link.voter)) return false;

@@ -1,4 +1,6 @@
-/** Second phase of an election: a majority of the votes, the own one included, or nothing. */
+/**
+ * The `vote` phase of an election: gets a majority of the votes, including the local one, or frees them all.
+ */
 
 import { watchVoters } from '../detection/polling.js';
 import { isAskedToPromote, mustBeRemade } from '../history/ranking.js';
@@ -23,16 +25,16 @@ import { needsMoreVotes } from './overtaken.js';
 
 /** How long to try for votes that a dying worker is about to give back. */
 const voteBoundMs = 400;
-/** A stop takes longer than a crash, and the votes come when it is over. */
+/** The limit in a switchover. A clean stop takes longer than a crash, and the votes are freed after it. */
 const handedVoteBoundMs = 3000;
 const handedPauseMs = 100;
-/** Whoever stands beside this node gives its votes back after `voteBoundMs`, and tries again. */
+/** Long enough for a competing candidate to free its votes, which it does after `voteBoundMs`. */
 const rivalsBoundMs = 1500;
 
 export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   const voters = votersOf(k);
   const claim = e.cause === 'claim';
-  // Waiting under hold for nodes that are to be copied from here: their votes are left to their own workers.
+  // A claim without a deadline leaves the votes of nodes that must be copied to their own workers.
   const patient = claim && e.giveUpAt === null;
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
   // With all votes a claim keeps its epoch.
@@ -41,7 +43,7 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   if (!due(k, turn, e.phaseAt + boundMs)) tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e));
   const needed = neededVotes(k);
   const held = heldVoters(k);
-  // The looks that the freeze needs, while the other votes are still on their way.
+  // Send the polls that the `freeze` phase needs while the other votes are still on their way.
   for (const voter of held) {
     const link = linkOf(k, voter.name);
     if (link !== undefined && !isFresh(k, e, link)) observe(k, turn, link, 0);
@@ -75,14 +77,17 @@ function voteBoundOf(k: Keeper, wantsMore: boolean): number {
   return wantsMore ? rivalsBoundMs : voteBoundMs;
 }
 
-/** The votes of a crashed master come within moments. Later it is somebody else who has them, and needs the processors for it. */
+/**
+ * Retry quickly at first, because a crashed master's votes are freed within moments. Later another candidate
+ * probably has them, and needs the CPU.
+ */
 function votePauseMs(k: Keeper, e: Election): number {
   return k.now - e.phaseAt < 150 ? 8 : 25;
 }
 
 /**
- * A vote takes several round trips: that of a voter far away, or of a slow one, comes when the others have long refused. To give up before
- * would end its session, and so on in every round.
+ * True while a request for a vote is unanswered. A vote takes several round trips, so a distant or slow voter
+ * answers long after the others have refused. Giving up earlier would end its session in every round.
  */
 function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Voter[]): boolean {
   return asked.some(({ name }) => {
@@ -93,9 +98,12 @@ function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Vo
 }
 
 /**
- * True while the former master's lease may still run. With sync on, what that one acknowledges needs nodes that follow this one by then. With sync off
- * only its lease stops it. Judged with the votes, and from scratch once more when every vote has answered and the row in force is known: that
- * may have ended sync or have other voters, and a resignation may have rested on a vote that was reset.
+ * True while the former master's lease may still run. With sync on there is no wait, because that master
+ * needs standbys that will follow this node by then. With sync off, only its lease stops it.
+ *
+ * This is checked when the votes are won, and again when every voter has answered and the cluster state in
+ * force is known. That state may have sync off or other voters, and a resignation may have relied on a vote
+ * that was reset.
  */
 export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   const { oldMaster } = e;
@@ -105,13 +113,16 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   return awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster);
 }
 
-/** It has T after anybody last saw it or its worker. The votes go back meanwhile: it may be there, and ask for them. */
+/**
+ * Gives the old master T from when anybody last saw it or its worker. The votes are freed meanwhile, because
+ * it may be alive and ask for them.
+ */
 function awaitSilence(k: Keeper, turn: Turn, e: Election, oldMaster: string): boolean {
-  // Given up by an operator's word, it is no voter any more: that it was silent for T was asked before.
+  // A master that the operator gave up is no longer a voter. Its silence for T was checked before that.
   const lastAlive = masterLink(k)?.lastAlive ?? (isForced(k) ? Number.NEGATIVE_INFINITY : k.now);
   const pauseMs = Math.max(lastAlive, k.seenByPeerAt) + failoverTimeMs(k.settings) - k.now;
   if (pauseMs <= 0 || isNeverSilent(k, oldMaster)) return false;
-  // A master that hands over resigns; one of its sessions may just be missing.
+  // In a switchover the master resigns, so one of its sessions may just be missing. Retry soon.
   const handed = isHandedTo(k.registry, k.settings.name);
   const what = handed ? 'asking again' : 'waiting for T';
   note(k, turn, 'election-aborted', { why: `the lease of ${oldMaster} may still run; ${what}` });
@@ -119,21 +130,23 @@ function awaitSilence(k: Keeper, turn: Turn, e: Election, oldMaster: string): bo
   return true;
 }
 
-/** The worker of a dead master lives, and reaches too few voters for its resignation to count. */
+/**
+ * True if the master is dead but its worker lives, and reaches too few voters for its resignation to count.
+ */
 function isNeverSilent(k: Keeper, oldMaster: string): boolean {
   const isDead = k.now - k.seenMasterAt >= failoverTimeMs(k.settings);
   return isDead && resignationsOf(k, oldMaster) > 0 && !isForced(k);
 }
 
 /**
- * Silence proves nothing: this worker may have missed words. As a rule its notices have run out by now; else the votes are kept until no lease can
- * be left.
+ * Keeps the votes until the old master can have no lease left. Silence alone proves nothing, because this
+ * worker may have missed a contact. Usually its notices have run out by now.
  */
 function awaitProof(k: Keeper, turn: Turn, e: Election, oldMaster: string): boolean {
   const until = leaseOverAt(k, oldMaster);
   if (due(k, turn, until)) {
     if (!e.sent.delete('outwaits')) return false;
-    // What was looked at before the wait says nothing any more.
+    // Observations from before the wait are out of date.
     e.startedAt = k.now;
     wake(k, turn, k.now);
     return true;
@@ -146,8 +159,9 @@ function awaitProof(k: Keeper, turn: Turn, e: Election, oldMaster: string): bool
 }
 
 /**
- * It is to be copied from here, and its worker takes its vote for that. One that was counted in a later election waits for the
- * outcome of that one, which may wait for this server: it leaves when this one has fought for an epoch above its ballot.
+ * True if the node must be copied from here, for which its worker needs its vote. A node with the ballot of a
+ * later election is an exception. It waits for the outcome of that election, which may in turn wait for this
+ * server. It rejoins only when this server has stood for an epoch above its ballot.
  */
 function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
   const obs = linkOf(k, name)?.obs;
@@ -156,9 +170,9 @@ function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
   return mustBeRemade(obs, ours) && obs.ballot <= (ours.registry?.epoch ?? 0);
 }
 
-/** The former master: seen as a standby that nobody has asked to promote, or its worker has resigned. */
+/** True if the former master has resigned, or was seen as a standby that nobody has asked to promote. */
 export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
-  // By a look of this round: what it was before says nothing of a server that was promoted since.
+  // Use only an observation from this round, because the server may have been promoted since an older one.
   const link = masterLink(k);
   const obs = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
   return (obs?.inRecovery === true && !isAskedToPromote(obs)) || hasResigned(k, oldMaster);

@@ -1,20 +1,28 @@
 /**
- * The ballot: the epoch for which a primary_conninfo was written, in fallback_application_name (following.ts). It also
- * tells promotions without a row apart: each was fought for in an epoch of its own, under which its nodes were pointed.
+ * The ballot: the epoch for which a primary_conninfo was written, kept in fallback_application_name
+ * (following.ts). It also tells unrecorded promotions apart. Each belongs to the election for one epoch, and
+ * its nodes were re-pointed under that ballot.
  *
- *   pgkeeper:7        counted in the election for epoch 7; what it receives from there on is of that promotion
- *   pgkeeper:7@2:5    the same, and what it has on timeline 2 already is of the promotion that was fought for as epoch 5
- *   pgkeeper:7@2:5@03:6@0:1766600000000  and the server that was started then (ms since 1970) was asked to promote, in epoch 6, and may make
- *                    timeline 3 at any time. Told by zeros, which workers that know nothing of it read over
+ *   pgkeeper:7
+ *     The node was counted in the election for epoch 7. WAL that it receives from now on belongs to that
+ *     promotion.
+ *   pgkeeper:7@2:5
+ *     In addition, the WAL that it already has on timeline 2 belongs to the promotion for epoch 5.
+ *   pgkeeper:7@2:5@03:6@0:1766600000000
+ *     In addition, the server started at that time (ms since 1970) was asked to promote for epoch 6, and may
+ *     create timeline 3 at any moment. Zeros mark these parts, so that older workers can still parse them.
  */
 import { keywordOf } from '../formats/conninfo.js';
 import { remembering } from '../formats/memoize.js';
 
-/** Of which promotion a timeline is that no registry row tells. */
+/** The election that created a timeline which no cluster state records. */
 export interface Origin {
   readonly timeline: number;
   readonly epoch: number;
-  /** It is not made yet: a promotion was asked for, and only the end of the server takes that back. When that server was started (Observation.startedAt). */
+  /**
+   * Set if the promotion was requested but the timeline does not exist yet. Only the end of the server
+   * cancels such a request, so the value is that server's start time (Observation.startedAt).
+   */
   readonly promisedBy?: number;
 }
 
@@ -35,15 +43,15 @@ function originText({ timeline, epoch, promisedBy }: Origin): string {
   return `@${promisedBy === undefined ? '' : '0'}${timeline}:${epoch}`;
 }
 
-/** As it stands there; null = none. */
+/** The ballot as it is written in `conninfo`, or null if there is none. */
 export function ballotTextOf(conninfo: string): string | null {
   const text = keywordOf(conninfo, 'fallback_application_name');
   return text !== undefined && pattern.test(text) ? text : null;
 }
 
 /**
- * The same for a server that is being ended: a timeline that it was about to make will never be. One that it has made in the
- * election of its ballot needs no telling, so only the promise goes.
+ * The ballot for a server that is being ended. A timeline that it was about to create will never exist, so
+ * the promise is dropped. A timeline that it created in the election of its ballot needs no origin.
  */
 export function ballotTextOfDead(conninfo: string): string | null {
   const { epoch, origins } = read(conninfo);
@@ -51,7 +59,7 @@ export function ballotTextOfDead(conninfo: string): string | null {
   return ballotText(epoch, made(origins.filter((origin) => origin.epoch !== epoch)));
 }
 
-/** The same origins where nothing is to come of them: the server is dead, or it is another one. */
+/** The origins without their promises, for a server that is dead or for another server. */
 export function made(origins: readonly Origin[]): readonly Origin[] {
   return origins.map(({ timeline, epoch }) => ({ timeline, epoch }));
 }
@@ -68,24 +76,25 @@ const read = remembering((conninfo: string): Ballot => {
   return { epoch: Number(epoch), origins };
 });
 
-/** 0 = none. */
+/** The epoch of the ballot, or 0 if there is none. */
 export function ballotOf(conninfo: string): number {
   return read(conninfo).epoch;
 }
 
-/** The election that made that timeline, if the registry does not tell; 0 = not known. */
+/** The epoch of the election that created an unrecorded timeline, or 0 if it is unknown. */
 export function originOf(conninfo: string, timeline: number): number {
   const { epoch, origins } = read(conninfo);
   const told = new Set(
     origins.filter((origin) => origin.timeline === timeline).map((origin) => origin.epoch),
   );
-  // Followed and promised by the same number: which of the two it has become does not show.
+  // If the node both followed and promised this timeline number, nothing shows which of the two it has.
   if (told.size > 0) return told.size > 1 ? 0 : Math.max(...told);
-  // A promotion that was promised takes the first number that is free, which may be a later one than was told: then nobody knows.
+  // A promised promotion takes the first free number, which may be later than the ballot says. The origin of
+  // a later timeline is then unknown.
   return origins.some((origin) => origin.timeline < timeline && origin.epoch !== epoch) ? 0 : epoch;
 }
 
-/** What it says of single timelines, made or promised. */
+/** The origins that the ballot lists, of both existing and promised timelines. */
 export function toldOrigins(conninfo: string): readonly Origin[] {
   return read(conninfo).origins;
 }

@@ -4,14 +4,20 @@ import type { ReasonCode, ReasonValue } from '../model/reasons.js';
 import type { Link } from '../model/state.js';
 import type { Observation, Registry, Voter } from '../model/types.js';
 
-/** Another cluster, another node, another server in the place of a witness: what it says and what it lends counts for nothing. */
+/**
+ * True for a server of another cluster, another node, or a server in the place of a witness. Neither its
+ * answers nor its vote count.
+ */
 export function isForeign(registry: Registry, voter: Voter, obs: Observation): boolean {
   if (voter.kind === 'witness') return !isSameWitness(voter, obs);
   const isOtherNode = obs.nodeName !== null && obs.nodeName !== voter.name;
   return isOtherNode || obs.systemIdentifier !== registry.systemIdentifier;
 }
 
-/** The same for a worker, which has seen that server before: a name that people change by a reload counts when they start it anew. */
+/**
+ * Like `isForeign`, for a worker that has seen the server before. A node name that the operator changes by a
+ * reload counts only after the server restarts.
+ */
 export function isForeignOn(link: Link, registry: Registry, voter: Voter, obs: Observation): boolean {
   const isSameRun = voter.kind === 'node' && link.recognised === obs.startedAt;
   if (isSameRun) return obs.systemIdentifier !== registry.systemIdentifier;
@@ -20,7 +26,10 @@ export function isForeignOn(link: Link, registry: Registry, voter: Voter, obs: O
   return false;
 }
 
-/** The very server that was added: a promoted copy or a restored snapshot has its data, but neither its locks nor its last row. */
+/**
+ * True only for the server that was added. A promoted copy or a restored snapshot has its data, but neither
+ * its locks nor its last cluster state.
+ */
 function isSameWitness(voter: Voter, obs: Observation): boolean {
   const { identity } = voter;
   return (
@@ -32,7 +41,7 @@ function isSameWitness(voter: Voter, obs: Observation): boolean {
   );
 }
 
-/** What is told of a server that answers in the place of `voter`. */
+/** The log record for a server that answers in the place of `voter`. */
 export function foreignReason(
   voter: string,
   isWitness: boolean,
@@ -43,7 +52,7 @@ export function foreignReason(
     : { code: 'foreign-server', details: { voter, identifier, name: nodeName ?? 'not set' } };
 }
 
-/** How a session to that witness names the cluster; null for a node. */
+/** The key by which a session to this witness identifies the cluster. Null for a node. */
 export function witnessKeyOf(registry: Registry | null, voter: Voter): WitnessKey | null {
   if (registry === null || voter.identity === undefined) return null;
   return { systemIdentifier: registry.systemIdentifier, token: voter.identity.token };

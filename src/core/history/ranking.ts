@@ -1,4 +1,7 @@
-/** Who goes first in an election, who is ahead of whom, and whether acknowledged commits could be missing. Pure values. */
+/**
+ * Pure functions that rank candidates, compare WAL and histories, and check whether acknowledged commits
+ * could be missing.
+ */
 
 import { formatLsn, type Lsn } from '../formats/lsn.js';
 import { isHandedTo, isInMaintenance, priorityOf } from '../model/plan.js';
@@ -16,13 +19,19 @@ import { isSameVoter } from './same-voter.js';
 export interface Candidate extends LogEnd {
   readonly name: string;
   readonly seqno: number;
-  /** Its own promotion in this epoch died before the row: it has all that a majority had, and others cannot pass it by. */
+  /**
+   * Its promotion in this epoch was interrupted before it wrote the cluster state. It has all that a majority
+   * had, and other candidates cannot pass it over.
+   */
   readonly cutOff: boolean;
-  /** The master gave its place to this node, after all of its WAL. */
+  /** It is the target of a switchover, and the master has handed over all its WAL. */
   readonly handedOver: boolean;
   readonly formerMaster: boolean;
   readonly inSyncSet: boolean;
-  /** Its replay is delayed or blocked, so it would keep the votes in vain. A pause does not count: the election ends it. */
+  /**
+   * Its replay is delayed or blocked, so it would hold the votes in vain. Paused replay does not count,
+   * because the election resumes it.
+   */
   readonly heldUp: boolean;
   readonly priority: number;
 }
@@ -30,17 +39,17 @@ export interface Candidate extends LogEnd {
 export const divergedObjection =
   'was restored from an older state and needs a fresh copy (pg_keeper.diverged in postgresql.auto.conf)';
 
-/** Why that voter may not lead, said of it; null = it may. */
+/** Why the voter may not become master, as a phrase that follows its name. Null if it may. */
 export function objectionTo(voter: Voter, obs: Observation, registry: Registry): string | null {
   if (voter.kind !== 'node') return 'is a witness';
   if (!obs.inRecovery) return 'is writable, though it is not the master of the newest epoch';
   if (obs.diverged === true) return divergedObjection;
   if (isInMaintenance(registry, voter.name)) return 'is in maintenance';
   if (priorityOf(registry, voter.name, obs.priority) === 0) return 'has priority 0: never master';
-  // Fenced it may lead only where no other has what it has.
+  // A fenced node may lead only if it may have WAL that no other node has.
   if (obs.fenced && registry.master !== voter.name && !isCutOff(obs, registry))
     return 'is fenced until it has rejoined the master';
-  // It still votes and lends its data until it is out, but it leads no more.
+  // A node that is being removed still votes and serves its WAL, but may not lead.
   if (!registry.nodes.some((node) => node.name === voter.name)) return 'is to be removed';
   return null;
 }
@@ -50,8 +59,9 @@ function isCutOff(obs: Observation, registry: Registry): boolean {
 }
 
 /**
- * It was promoted when it had the row of a later master already (from an archive): what was proved before says nothing of what that one has
- * written since. Where its ballot does not tell the election, one of before that row is enough: none tells of those after it.
+ * True if the node was promoted when it already had a later master's cluster state (from an archive). Its
+ * election proved nothing about what that master has written since. If the ballot does not identify the
+ * election, any origin older than that cluster state is enough, because nothing records the later ones.
  */
 function isTooLate(obs: Observation): boolean {
   const unfinished = unfinishedOf(obs);
@@ -67,14 +77,17 @@ export function isManualPromotion(obs: Observation): boolean {
   return unfinished !== null && unfinished.epoch <= (obs.registry?.epoch ?? 0);
 }
 
-/** A manual promotion that left the timeline of `other` before the end of that log: it lacks WAL that `other` has. */
+/** True for a manual promotion that forked before the end of the WAL of `other`, and so lacks some of it. */
 export function forksBefore(obs: Observation, other: Observation): boolean {
   const fork = forkOf(obs);
   if (fork === null || other.diverged === true) return false;
   return isSameTimelineSpan(fork, logEndOf(other)) && fork.received < other.received;
 }
 
-/** Where the log of a manual promotion ends as far as the cluster is concerned. Null = it is none, or its fork is not known. */
+/**
+ * The fork point of a manual promotion, which is where its WAL ends for the cluster. Null if there is no
+ * manual promotion or its fork point is unknown.
+ */
 function forkOf(obs: Observation): LogEnd | null {
   const timeline = obs.registry?.promotions.at(-1)?.timeline;
   if (obs.forkedAt === undefined || timeline === undefined || !isManualPromotion(obs)) return null;
@@ -91,7 +104,10 @@ export function isLostPromotion(obs: Observation, ours: Observation): boolean {
   return (obs.received < ours.received || hasNewerQuorums(ours, obs.registry)) && isManualPromotion(obs);
 }
 
-/** Commits may have been acknowledged, or a master be elected, by a set that `row` knows nothing of. */
+/**
+ * True if the observed node has a newer cluster state than `row`, under which other standbys may have
+ * confirmed commits or other voters may have elected a master.
+ */
 export function hasNewerQuorums({ registry }: Observation, row: Registry | null): boolean {
   if (registry === null || row === null || compareRegistry(registry, row) <= 0) return false;
   return registry.syncWished > 0 || hasOtherVoters(registry, row);
@@ -102,7 +118,7 @@ function hasOtherVoters({ voters }: Registry, before: Registry): boolean {
   return voters.some((voter) => !before.voters.some((known) => isSameVoter(known, voter)));
 }
 
-/** A node that may lead. */
+/** The node as a candidate, or null if it may not lead. */
 export function candidateOf(voter: Voter, obs: Observation, registry: Registry): Candidate | null {
   if (objectionTo(voter, obs, registry) !== null) return null;
   const isLastMaster = registry.master === voter.name;
@@ -120,13 +136,16 @@ export function candidateOf(voter: Voter, obs: Observation, registry: Registry):
   };
 }
 
-/** What a log ends with: the last registry row replayed, the timeline, the position. */
+/** The end of a node's WAL: the last cluster state replayed, the timeline and the position. */
 export interface LogEnd {
   readonly epoch: number;
   readonly promotionId: string | null;
   readonly timeline: number;
   readonly received: Lsn;
-  /** No row tells of that timeline: `promotionId` is of the one before, which other promotions may have left by the same number. */
+  /**
+   * No cluster state records this timeline. `promotionId` is then that of the previous one, from which other
+   * promotions may have forked with the same number.
+   */
   readonly unrecorded: boolean;
 }
 
@@ -141,14 +160,15 @@ export function logEndOf(obs: Observation): LogEnd {
   };
 }
 
-/** Written after the same promotion: these two logs differ by their length only. */
+/** True if both were written after the same promotion, so that they differ only in length. */
 function isSameTimelineSpan(a: LogEnd, b: LogEnd): boolean {
   return !a.unrecorded && a.timeline === b.timeline && a.promotionId === b.promotionId;
 }
 
 /**
- * Which log says more. In one reign the longer one. Else the newer epoch first: timeline numbers do not tell who is newer,
- * since a master that keeps its place keeps its number and two promotions may share one.
+ * Positive if `a` is ahead. Within one timeline span the longer WAL is ahead. Otherwise the epoch decides
+ * first. Timeline numbers do not show which is newer: a re-elected master keeps its number, and two
+ * promotions may share one.
  */
 export function compareWal(a: LogEnd, b: LogEnd): number {
   if (!isSameTimelineSpan(a, b)) {
@@ -158,21 +178,24 @@ export function compareWal(a: LogEnd, b: LogEnd): number {
   return a.received < b.received ? -1 : a.received > b.received ? 1 : 0;
 }
 
-/** Everything this server has on its disk is known: read to the end, and replayed, so that its registry row is its last one. */
+/** True if the server has read and replayed all WAL on its disk, so that it shows its last cluster state. */
 export function isSettled(obs: Observation): boolean {
   return !obs.inRecovery || (obs.readToEnd && obs.replayed >= obs.received);
 }
 
-/** May `theirs` be compared with a log of which everything is known? Outside one reign what is not replayed may hold a row. */
+/**
+ * True if `theirs` can be compared with the settled WAL of `ours`. Outside one timeline span `theirs` must be
+ * settled too, because unreplayed WAL may contain a newer cluster state.
+ */
 export function isComparable(theirs: Observation, ours: Observation): boolean {
-  // A registry that cannot be read (a right was lost) tells nothing of what it has.
+  // If its registry cannot be read (a privilege was lost), nothing shows what the node has.
   if (theirs.registry === null || theirs.diverged === true) return false;
   return isSettled(theirs) || (theirs.readToEnd && isSameTimelineSpan(logEndOf(theirs), logEndOf(ours)));
 }
 
 /**
- * On a timeline that its registry does not know: a promotion whose row is not written yet, or never was because the
- * candidate died before. Nothing was acknowledged on it while sync was wished.
+ * True if the node's cluster state does not list its timeline. The promotion has not written its epoch yet,
+ * or the candidate died first. While sync was desired, nothing was acknowledged on that timeline.
  */
 export function hasUnrecordedPromotion(obs: Observation): boolean {
   const last = obs.registry?.promotions.at(-1);
@@ -180,8 +203,9 @@ export function hasUnrecordedPromotion(obs: Observation): boolean {
 }
 
 /**
- * A higher timeline number than `target`'s, or a timeline with another promotion behind it than the one of that number in
- * `target`'s history: it can only be copied afresh. PostgreSQL sees numbers alone and would stream into it.
+ * True if the node can only be copied afresh from `target`. Either its timeline number is higher, or that
+ * number belongs to another promotion in the history of `target`. PostgreSQL compares only the numbers, and
+ * would stream one history into the other.
  */
 export function isOtherHistory(obs: Observation, target: Observation): boolean {
   if (obs.diverged === true) return true;
@@ -193,15 +217,15 @@ export function isOtherHistory(obs: Observation, target: Observation): boolean {
   if (hasUnrecordedPromotion(obs) || (isLast && hasUnrecordedPromotion(target)))
     return !isSameElection(obs, told ?? unfinishedOf(target));
   const expected = told?.id ?? (isLast ? promotionId : undefined);
-  // Promoted twice without a row, it has left out a number that lies behind all that its registry tells.
+  // After two unrecorded promotions, `target` has skipped a number later than all its cluster state lists.
   if (expected === undefined)
     return isPassedOver(obs, isSettled(target) ? [...promotions, target] : promotions);
   return obs.registry.promotionId !== expected;
 }
 
 /**
- * A timeline whose row `obs` has, and which `promotions` leave out between two others: a promotion of that number never got its row there, and
- * the next one began on it.
+ * True if the node's cluster state records its timeline, but `promotions` skips that number. In that history
+ * a promotion with this number was never recorded, and the next promotion began on it.
  */
 function isPassedOver(
   { timeline, registry }: Observation,
@@ -213,7 +237,10 @@ function isPassedOver(
   return hasRow && first.timeline < timeline && timeline < last.timeline;
 }
 
-/** The same by the newest row that is known, of a master that may be out of reach. Not for an end without a row. */
+/**
+ * Like `isOtherHistory`, but judged by the newest known cluster state, whose master may be unreachable. Not
+ * for a node on an unrecorded promotion.
+ */
 export function isLostBranch(obs: Observation, newest: Registry): boolean {
   if (obs.registry === null || obs.registry.epoch >= newest.epoch) return false;
   const told = newest.promotions.find(({ timeline }) => timeline === obs.timeline);
@@ -225,22 +252,26 @@ export function isLostBranch(obs: Observation, newest: Registry): boolean {
   return told.id !== obs.registry.promotionId;
 }
 
-/** An end without a row is of that promotion's history if both tell of the same election: its epoch was fought for once. */
+/**
+ * An unrecorded promotion is the same as `made` if both come from the same election, because epochs are
+ * unique.
+ */
 function isSameElection(obs: Observation, made: { timeline: number; epoch?: number } | null): boolean {
   const ours = unfinishedOf(obs);
   if (ours === null || ours.epoch === 0 || made === null) return false;
   return made.timeline === ours.timeline && made.epoch === ours.epoch;
 }
 
-/** Which election's promotion the end of that log is of, while no row tells. */
+/** The timeline and election of the node's unrecorded promotion, or null if it has none. */
 export function unfinishedOf(obs: Observation): Origin | null {
   if (!hasUnrecordedPromotion(obs)) return null;
   return { timeline: obs.timeline, epoch: originOf(obs.primaryConninfo, obs.timeline) };
 }
 
 /**
- * Promotions that were asked for there and never got a row. Each makes the first timeline that is free, which may be a later one than was told. The
- * row of another master takes none back: PostgreSQL replays all it has received, that row too, before it leaves recovery.
+ * The promotions that this server was asked for and that were never recorded. Each creates the first free
+ * timeline, which may be later than the ballot says. Another master's cluster state cancels none of them:
+ * PostgreSQL replays all it has received, including that state, and then leaves recovery.
  */
 export function promised({ primaryConninfo, registry, startedAt }: Observation): readonly Origin[] {
   return toldOrigins(primaryConninfo).filter(
@@ -250,12 +281,15 @@ export function promised({ primaryConninfo, registry, startedAt }: Observation):
   );
 }
 
-/** Was this standby asked to promote? It may leave recovery at any time, whatever becomes of the worker that asked and whatever it is pointed at by then. */
+/**
+ * True if this standby was asked to promote. It may then leave recovery at any time, whatever happens to the
+ * worker that asked and wherever it points by then.
+ */
 export function isAskedToPromote(obs: Observation): boolean {
   return obs.inRecovery && promised(obs).length > 0;
 }
 
-/** Asked, and another master is there since: nothing good can come of it any more. */
+/** True if the standby was asked to promote, but another master has been elected since. */
 export function isPromisedInVain(obs: Observation, newest: Registry): boolean {
   return (
     obs.inRecovery &&
@@ -265,26 +299,33 @@ export function isPromisedInVain(obs: Observation, newest: Registry): boolean {
   );
 }
 
-/** What a new ballot on that server must go on to tell. */
+/** The origins that a new ballot on this server must keep. */
 export function originsToKeep(obs: Observation): readonly Origin[] {
   const toCome = obs.inRecovery ? promised(obs) : [];
   const unfinished = unfinishedOf(obs);
-  // The number that shows may be of the first file of what is still to come.
+  // The timeline number that shows may come from the first file of a promotion that is still pending.
   if (unfinished === null || toCome.some(({ timeline }) => timeline === unfinished.timeline)) return toCome;
   return [unfinished, ...toCome];
 }
 
-/** The same for a server that streams from `source` then: it has what that one has, and may itself be promoted still. */
+/**
+ * The origins for a server that is about to stream from `source`: those of `source`, and its own pending
+ * promotions.
+ */
 export function originsFrom(source: Observation, obs: Observation): readonly Origin[] {
   return [...made(originsToKeep(source)), ...(obs.inRecovery ? promised(obs) : [])];
 }
 
-/** Only its own worker can bring it back: by a rewind, or by a copy of `target`. */
+/** True if only the node's own worker can bring it back, by a rewind or a copy of `target`. */
 export function mustBeRemade(obs: Observation, target: Observation): boolean {
   return obs.inRecovery && (obs.fenced || (isSettled(obs) && isOtherHistory(obs, target)));
 }
 
-/** Best first: a promotion that was cut off, the one that was handed over to, former master with its data, members of R, replay that is not held up, received WAL, priority, next master, seqno. */
+/**
+ * Sorts the best candidate first. The criteria, in order: an interrupted promotion, the target of a
+ * switchover, the former master with its data, membership in R, unhindered replay, received WAL, priority,
+ * the preferred successor, seqno.
+ */
 export function rank(candidates: readonly Candidate[], preferred: string | null): readonly Candidate[] {
   return [...candidates].sort(
     (a, b) =>
@@ -313,7 +354,10 @@ export interface Restriction {
   readonly satisfied: boolean;
 }
 
-/** `here`: the candidate and the nodes frozen behind it. `formerMasterHere`: the newest epoch's master is among them. */
+/**
+ * `here` is the candidate and the nodes re-pointed to it. `formerMasterHere` says that the master of the
+ * newest epoch is among them.
+ */
 export function restriction(
   registry: Registry,
   here: ReadonlySet<string>,

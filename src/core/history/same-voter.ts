@@ -1,4 +1,4 @@
-/** Is it the same server that votes under that name? */
+/** Decides whether the server that votes under a name is still the same server. */
 import { keywordOf } from '../formats/conninfo.js';
 import type { Keeper } from '../model/state.js';
 import type { Registry, Voter } from '../model/types.js';
@@ -6,8 +6,8 @@ import type { Registry, Voter } from '../model/types.js';
 const addressKeywords = ['host', 'hostaddr', 'port'] as const;
 
 /**
- * Whoever is reached at another address may be another server, as a witness is that was added anew: it is another voter, or
- * two majorities that share nobody could be made in one step.
+ * A node at another address may be another server, and so may a witness that was added anew. Each counts as a
+ * different voter. Otherwise one change could create two majorities that share no server.
  */
 export function isSameVoter(a: Voter, b: Voter): boolean {
   if (a.name !== b.name || a.kind !== b.kind) return false;
@@ -18,20 +18,23 @@ export function isSameVoter(a: Voter, b: Voter): boolean {
   );
 }
 
-/** A voter whose place another server under its name is to take: it leaves R, then the voters, before that one counts. */
+/**
+ * True if another server is to take this voter's name. The voter leaves R and then the voters, before the new
+ * server counts.
+ */
 export function isReplaced({ voters, nodes, master }: Registry, name: string): boolean {
   const voter = voters.find((one) => one.name === name);
   return name !== master && voter !== undefined && !nodes.some((node) => isSameVoter(node, voter));
 }
 
-/** This host was given up: its name votes at an address of which the own server knew nothing. */
+/** True if this host was given up: its name votes at an address that the local server does not know. */
 export function votesAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
   const voter = registry?.voters.find(({ name }) => name === settings.name);
   if (voter === undefined || lastOwnRow === null) return false;
   return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, voter));
 }
 
-/** And that one is the master. */
+/** True if this host was given up, and the server that took its name is the master. */
 export function leadsAnotherByItsName(k: Keeper): boolean {
   return k.registry?.master === k.settings.name && votesAnotherByItsName(k);
 }
