@@ -1,7 +1,7 @@
-/** A server by its files and processes alone. */
+/** Controls a server through its files and processes alone, without the worker's settings. */
 import { createServerControl, type ServerControl } from './server-control.js';
 
-/** For who marks or ends a server, and starts or stops it by no command of the user's. */
+/** For callers that fence or kill a server. The operator's start_command and stop_command are not used. */
 export function bareControl(dataDirectory: () => string): ServerControl {
   return createServerControl({
     dataDirectory,

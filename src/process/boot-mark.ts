@@ -1,7 +1,7 @@
 /**
- * In which boot of this host a worker last kept a server, remembered in a file of its data directory. A server that is started in a
- * later one before its worker is there knows nothing of what happened meanwhile: it may come up as a standby only
- * (`pgkeeper fence-after-boot`).
+ * Records, in the data directory, the host boot in which a worker last managed the server. A server that
+ * starts in a later boot, before its worker, may have missed a failover. It may therefore start only as a
+ * standby (`pgkeeper fence-after-boot`).
  */
 import { existsSync, realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,14 +12,14 @@ function pathOf(dataDirectory: string): string {
   return join(dataDirectory, 'pgkeeper.boot');
 }
 
-/** One word each. The path: a copy of the data elsewhere on this machine is another server. */
+/** Identifies a boot. The path is included because a copy of the data on the same host is another server. */
 interface Boot {
   readonly machine: string;
   readonly boot: string;
   readonly path: string;
 }
 
-/** Null where the kernel does not tell. */
+/** Null if the kernel provides no boot id. */
 function presentBoot(dataDirectory: string): Boot | null {
   const boot = textOf('/proc/sys/kernel/random/boot_id').trim();
   if (boot === '') return null;
@@ -41,18 +41,18 @@ export function isBootRemembered(dataDirectory: string, isKept: boolean): boolea
   return existsSync(dataDirectory) && keptInBoot(dataDirectory) === 'this';
 }
 
-/** Written once a boot. Throws where it cannot be written. */
+/** Writes the file once per boot. Throws if it cannot be written. */
 export function rememberBoot(dataDirectory: string): void {
   const text = JSON.stringify(presentBoot(dataDirectory));
   if (text !== 'null' && textOf(pathOf(dataDirectory)) !== text) replaceFile(pathOf(dataDirectory), text);
 }
 
-/** Its worker leaves this server alone, or it is no node: it starts as its files say. */
+/** For a server that its worker leaves alone, or that is not a node. It then starts as configured. */
 export function forgetBoot(dataDirectory: string): void {
   rmSync(pathOf(dataDirectory), { force: true });
 }
 
-/** In which boot a worker last kept the server at this place on this very machine: in none, in this one, in one before. */
+/** The boot in which a worker last managed the server at this path on this host. */
 export function keptInBoot(dataDirectory: string): 'none' | 'this' | 'earlier' {
   const [present, kept] = [presentBoot(dataDirectory), keptBoot(dataDirectory)];
   if (present === null || kept === null) return 'none';

@@ -1,7 +1,7 @@
-/** A few bytes of a file, read in place. */
+/** Reads a few bytes of a file at an offset. */
 import { closeSync, openSync, readSync } from 'node:fs';
 
-/** Zeroes where the file ends before. Throws where it cannot be read. */
+/** Bytes past the end of the file are zero. Throws if the file cannot be read. */
 export function bytesAt(path: string, offset: number, length: number): Buffer {
   const bytes = Buffer.alloc(length);
   const file = openSync(path, 'r');

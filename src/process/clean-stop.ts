@@ -1,6 +1,6 @@
 /**
- * The clean stop of a master that hands over. Before it a file in the data directory says so: a worker that finds the server
- * stopped with that file there knows that it was no administrator, and brings it back as a standby.
+ * Stops a master cleanly for a handover. A marker file is first created in the data directory. A worker that
+ * finds the server stopped with that file knows that no operator stopped it, and restarts it as a standby.
  */
 import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,10 +14,10 @@ import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js'
 
 const archivePollBoundMs = 5000;
 const archiveBoundMs = 60_000;
-/** Whoever has connected during the stop and says nothing would keep the postmaster for authentication_timeout. */
+/** A silent client that connected during the stop would keep the postmaster up for authentication_timeout. */
 const lastProcessBoundMs = 1000;
 const endBoundMs = 10_000;
-/** pg_ctl looks ten times a second; the outage should not wait for that. */
+/** pg_ctl polls only ten times a second, which would lengthen the outage. */
 const lookMs = 3;
 
 function noteOf(dataDirectory: string): string {
@@ -28,7 +28,9 @@ export function forgetHandover(dataDirectory: string): void {
   rmSync(noteOf(dataDirectory), { force: true });
 }
 
-/** A server that was stopped for a handover which nobody brought to its end. A note from before its last start says nothing. */
+/**
+ * Was the server stopped for a handover that never finished? A marker older than its last start is ignored.
+ */
 export function wasHandingOver(dataDirectory: string): boolean {
   try {
     const started = statSync(join(dataDirectory, 'postmaster.opts')).mtimeMs;
@@ -41,7 +43,7 @@ export function wasHandingOver(dataDirectory: string): boolean {
 export const startedByOthers =
   'somebody else has started the server since its stop; it can only be elected again';
 
-/** By a worker or its guard. */
+/** Has a worker or its guard fenced this server? */
 export function isMarkedFenced(dataDirectory: string): boolean {
   const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
   return lastValue(entries, 'pg_keeper.fenced') === 'on';
@@ -50,12 +52,14 @@ export function isMarkedFenced(dataDirectory: string): boolean {
 export const fencedMeanwhile = 'the server was fenced before it could be started as the master it was';
 
 /**
- * Takes `standby.signal` away from a server whose handover is called off. Throws where somebody has started it since the stop: others have
- * taken that standby for one that stays so, and it may have followed another master. Asked again for one that is started in this very moment.
- * Throws, too, where the guard has fenced it while this worker stood still (I18).
+ * Removes `standby.signal` from a server whose handover was cancelled.
+ *
+ * Throws if somebody has started the server since the stop: other nodes have assumed that it stays a standby,
+ * and it may have followed another master. The check is repeated after the removal, to catch a concurrent
+ * start. Also throws if the guard fenced the server while this worker hung (I18).
  */
 export function allowMasterAgain(dataDirectory: string): void {
-  // A fence ends the handover; a mark beside one is of an earlier time.
+  // Fencing removes the handover marker. If both are present, the fence is from before this handover.
   if (isMarkedFenced(dataDirectory) && !wasHandingOver(dataDirectory)) throw new Error(fencedMeanwhile);
   const signal = join(dataDirectory, 'standby.signal');
   const wasStarted = () =>
@@ -71,7 +75,7 @@ export function allowMasterAgain(dataDirectory: string): void {
 
 export interface StopRequest {
   readonly dataDirectory: string;
-  /** stop_command, where something else manages the server. */
+  /** Runs stop_command. Null unless something else manages the server. */
   readonly byCommand: (() => Promise<void>) | null;
   readonly deadlineMs: number;
 }
@@ -79,18 +83,22 @@ export interface StopRequest {
 export interface CleanStop {
   /** Where the shutdown checkpoint begins. */
   readonly end: bigint;
-  /** Nobody has started the server since. */
+  /** True if nobody has started the server since the stop. */
   holds(): boolean;
-  /** Waits for its last processes, before the next start. A standby archives nothing: what is left to archive goes first, if it may. */
+  /**
+   * Waits for the last server processes to exit, before the next start. With `mayArchive` the archiver gets
+   * time to finish, because a standby archives nothing.
+   */
   untilGone(mayArchive: boolean): Promise<void>;
 }
 
 /**
- * Fast shutdown: sessions end, the shutdown checkpoint is written, walsenders send it before they go. Resolves as
- * soon as the server has written its end: no session is left then, none can come, and no WAL follows. Its last processes go by themselves.
+ * Does a fast shutdown: sessions end, the shutdown checkpoint is written, and walsenders send it and exit.
+ * Resolves as soon as pg_control shows the shutdown. By then no session is left, none can start, and no more
+ * WAL follows. The remaining processes exit by themselves.
  */
 export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: StopRequest): Promise<CleanStop> {
-  // It need not survive a loss of power: whoever boots the machine starts the server.
+  // The marker need not survive a power failure, because the server is started when the host boots.
   forgetHandover(dataDirectory);
   createFile(noteOf(dataDirectory));
   const until = performance.now() + deadlineMs;
@@ -99,7 +107,7 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
   for (;;) {
     const alive = isAlive();
     const end = writtenEnd(dataDirectory);
-    // Read once more: the first look may have met the writing of it.
+    // Read twice, because the first read may have overlapped the write of pg_control.
     if (end !== null && end === writtenEnd(dataDirectory))
       return {
         end,
@@ -113,7 +121,7 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
 }
 
 async function untilGone(dataDirectory: string, mayArchive: boolean, command?: Promise<void>): Promise<void> {
-  // One whose standby does not answer would wait for wal_sender_timeout.
+  // A walsender whose standby does not answer would wait for wal_sender_timeout.
   if (mayArchive) endWalSenders(dataDirectory);
   for (const since = performance.now(); mayArchive; await delay(20)) {
     const left = serverProcesses(dataDirectory);
@@ -122,11 +130,11 @@ async function untilGone(dataDirectory: string, mayArchive: boolean, command?: P
       break;
   }
   await endAllProcesses(dataDirectory, endBoundMs);
-  // A stop_command may go on when the server has ended, and would stop the next one.
+  // A stop_command may still be running after the server has exited, and would stop the restarted server.
   await command?.catch(() => undefined);
 }
 
-/** Where the record of a clean end begins; null while the server runs, after any other end, and where nothing can be read. */
+/** Where the shutdown checkpoint begins. Null unless pg_control is readable and shows a clean shutdown. */
 function writtenEnd(dataDirectory: string): bigint | null {
   try {
     const { state, checkpoint } = readControlFile(dataDirectory);
@@ -136,7 +144,7 @@ function writtenEnd(dataDirectory: string): bigint | null {
   }
 }
 
-/** Throws when the command has failed. */
+/** Returns a test of whether the server is alive. The test throws once the command has failed. */
 function underCommand(dataDirectory: string, command: Promise<void>): () => boolean {
   const failures: unknown[] = [];
   command.catch((error: unknown) => failures.push(error));
@@ -146,7 +154,7 @@ function underCommand(dataDirectory: string, command: Promise<void>): () => bool
   };
 }
 
-/** Also true for a process of that number whose parent has not asked for it yet. */
+/** On Linux a zombie counts as dead. Elsewhere it counts as alive until its parent reaps it. */
 function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -160,7 +168,10 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Returns whether the postmaster is still there: to look through all processes costs more than the server has left to do. */
+/**
+ * Asks for a fast shutdown, and returns a test of whether the postmaster is alive. The test checks one pid,
+ * because a scan of all processes takes longer than the rest of the shutdown.
+ */
 function interrupt(dataDirectory: string): () => boolean {
   const [pid = ''] = readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8').split('\n');
   const postmaster = serverProcesses(dataDirectory).find((one) => one.pid === Number(pid));
@@ -169,10 +180,10 @@ function interrupt(dataDirectory: string): () => boolean {
   return () => isAlive(postmaster.pid);
 }
 
-/** More files than that are not archived in the time that a stop has. */
+/** More WAL files than this cannot be archived in the time allowed for a stop. */
 const mostUnarchived = 10;
 
-/** On a fresh connection, so that no vote waits for it. Fails where the server could not stop soon. */
+/** Runs CHECKPOINT on a new connection, so that it delays no vote. Throws if a stop would be slow. */
 export async function checkpointNow(conninfo: string, deadlineMs: number): Promise<void> {
   return withClient(
     conninfo,
@@ -181,7 +192,7 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
       connectTimeoutMs: 10_000,
     },
     async (client) => {
-      // The deadline here is long on purpose, and no setting of the server is to cut it short.
+      // The deadline is long on purpose, and the server's statement_timeout must not shorten it.
       await client.query('set statement_timeout = 0');
       await queryWithDeadline(client, 'checkpoint', [], deadlineMs);
       const waiting = await unarchived(client);
@@ -193,7 +204,7 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
   );
 }
 
-/** 0 also where this role may not look. */
+/** Counts the .ready files. Returns 0 if this role may not list them. */
 async function unarchived(client: pg.Client): Promise<number> {
   try {
     const { rows } = await queryWithDeadline(

@@ -1,4 +1,6 @@
-/** Monotonic and wall time, apart: monotonic for every decision, wall for display and to notice a sleeping machine. */
+/**
+ * The system clocks. Decisions use monotonic time. Wall time is for display and to detect a suspended host.
+ */
 import { uptime } from 'node:os';
 import type { Clock } from '../ports.js';
 
@@ -7,7 +9,7 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
   bootMs: () => uptime() * 1000,
   wakeAt: (atMs, callback) => {
-    // setTimeout counts in whole ms and may fire a little early: rounded up, so that a wake is never before its time.
+    // Round up: setTimeout counts whole milliseconds, and the callback must not run early.
     const timer = setTimeout(callback, Math.max(0, Math.ceil(atMs - performance.now())));
     return () => clearTimeout(timer);
   },

@@ -1,6 +1,6 @@
 /**
- * Changes to a server's files while nobody runs to ask: settings in postgresql.auto.conf, as ALTER SYSTEM would make them,
- * and whole files. Every file is replaced durably and belongs to whom its folder belongs.
+ * Changes a server's files without a session: settings in postgresql.auto.conf, as ALTER SYSTEM writes them,
+ * and whole files. Every file is replaced durably and gets the owner of its folder.
  */
 import {
   closeSync,
@@ -22,7 +22,7 @@ import { parseLine } from './configuration-file.js';
 import { bytesOfText, textOfBytes } from './raw-text.js';
 import { runProgram } from './run-command.js';
 
-/** Sets or removes (null) settings in an existing file of postgresql.auto.conf's kind; the old file stays until the new one is on disk. */
+/** Sets or removes (null) settings in a file like postgresql.auto.conf, which is replaced atomically. */
 export function changeConfiguration(path: string, changes: Readonly<Record<string, string | null>>): void {
   const before = existsSync(path) ? textOfBytes(readFileSync(path)) : '';
   const kept = before.split('\n').filter((raw) => {
@@ -39,7 +39,7 @@ function quote(value: string): string {
   return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
 }
 
-/** Makes an empty file where there is none, owned like its folder. Not durable, and so without waiting for the disk. */
+/** Creates an empty file, if missing, with the owner of its folder. Does not wait for an fsync. */
 export function createFile(path: string): void {
   const owner = statSync(dirname(path));
   const file = openSync(path, 'a', 0o600);
@@ -51,12 +51,12 @@ export function createFile(path: string): void {
 }
 
 /**
- * The same, and resolves within `boundMs` whatever the disk does. A child process creates the file. On a frozen
- * disk it does not keep this process from exiting, and it creates the file at the moment of the thaw.
+ * Like createFile, but resolves within `boundMs` even if the disk hangs. A child process creates the file, so
+ * a hung disk does not keep this process from exiting. The file then appears when the disk responds again.
  */
 export async function tryToCreateFile(path: string, boundMs: number): Promise<void> {
   const created = async () => {
-    // What is there may be a pipe (rewind.ts), and opening that would never end.
+    // An existing entry may be a named pipe (rewind.ts), and opening that would block forever.
     const args = ['-c', 'umask 077; test -e "$0" || : >> "$0"', path];
     const { ok } = await runProgram('/bin/sh', args, { deadlineMs: null, asOwnerOf: dirname(path) });
     // The host may have no memory left for a process.
@@ -65,7 +65,7 @@ export async function tryToCreateFile(path: string, boundMs: number): Promise<vo
   await Promise.race([created().catch(() => undefined), delay(boundMs, undefined, { ref: false })]);
 }
 
-/** Some milliseconds faster, but on a frozen disk this process cannot exit until the thaw. */
+/** A few milliseconds faster than tryToCreateFile, but this process cannot exit while the disk hangs. */
 export async function tryToCreateFileInThread(path: string, boundMs: number): Promise<void> {
   const created = async () => {
     const owner = await stat(dirname(path));
@@ -80,8 +80,8 @@ export async function tryToCreateFileInThread(path: string, boundMs: number): Pr
 }
 
 /**
- * Writes a file of the data directory whole and durable, owned like the directory. On a full disk there is no room for a second file: then it
- * is written in the place of the first one.
+ * Replaces a file atomically and durably, with the owner of its folder. On a full disk there is no room for a
+ * temporary file, so the file is overwritten in place.
  */
 export function replaceFile(path: string, content: string | Uint8Array): void {
   const folder = dirname(path);
@@ -126,15 +126,15 @@ function isDiskFull(error: unknown): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
-/** A file system that Linux made read-only after an error, a device that is lost, a directory that is gone. */
+/** Errors of a file system remounted read-only after a fault, a lost device, or a missing directory. */
 const unwritable = new Set(['EROFS', 'EIO', 'ENOENT', 'ENODEV', 'ENXIO', 'ESTALE', 'ENOTCONN']);
 
-/** Is nothing written there any more, whoever tries? */
+/** Does this error mean that no process can write there any more? */
 export function takesNoWrites(error: unknown): boolean {
   return unwritable.has((error as NodeJS.ErrnoException).code ?? '');
 }
 
-/** Into the blocks that the file has already. */
+/** Does the content fit into the blocks already allocated to the file? */
 function fitsInto(path: string, content: string | Uint8Array): boolean {
   return existsSync(path) && Buffer.byteLength(content) <= statSync(path).blocks * 512;
 }

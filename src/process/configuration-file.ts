@@ -1,6 +1,7 @@
 /**
- * The grammar of postgresql.conf: `name = value` lines, quotes, comments, include directives. Used for the file given
- * with --config and, while a server is down, for the server's own files. Says what stands there; what it means is not here.
+ * Parses the syntax of postgresql.conf: `name = value` lines, quotes, comments and include directives. Used
+ * for the file given with --config, and for a server's files while it is down. Values are not interpreted
+ * here.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
@@ -16,7 +17,7 @@ export interface FileEntry {
 }
 
 export interface FileContents {
-  /** In the order in which they count: the last of one name wins. */
+  /** In the order of reading. The last entry of a name wins. */
   readonly entries: readonly FileEntry[];
   readonly problems: readonly string[];
 }
@@ -48,7 +49,7 @@ function unquote(value: string): string {
   return bytes;
 }
 
-/** One line; null for an empty one, undefined for one that cannot be read. */
+/** Parses one line. Returns null for a blank line or a comment, and undefined for a syntax error. */
 export function parseLine(line: string): Line | null | undefined {
   if (/^\s*(#.*)?$/s.test(line)) return null;
   const [, name, value] = linePattern.exec(bytesOfText(line).toString('latin1')) ?? [];
@@ -60,10 +61,10 @@ export function parseLine(line: string): Line | null | undefined {
   };
 }
 
-/** As deep as PostgreSQL itself goes. */
+/** The same limit as PostgreSQL's. */
 const deepestInclude = 10;
 
-/** Reads a file and all it includes. A file that cannot be read is a problem, not an exception. */
+/** Reads a file and all that it includes. Unreadable files are listed in `problems`, not thrown. */
 export function readConfigurationFile(path: string): FileContents {
   const entries: FileEntry[] = [];
   const problems: string[] = [];
@@ -124,7 +125,7 @@ function reasonOf(code: string): string {
   return code === 'EISDIR' ? 'it is a folder' : code;
 }
 
-/** The value that counts of one name. */
+/** The effective value of a setting. */
 export function lastValue(entries: readonly FileEntry[], name: string): string | undefined {
   return entries.findLast((entry) => entry.name === name)?.value;
 }

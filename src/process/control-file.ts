@@ -1,4 +1,4 @@
-/** The few bytes of global/pg_control that tell how a server ended. The layout of this part is the same in 14 to 18. */
+/** Reads the fields of global/pg_control that show how a server stopped. They are the same in 14 to 18. */
 import { join } from 'node:path';
 import { bytesAt } from './bytes-at.js';
 
@@ -16,21 +16,22 @@ const states = [
 export interface ControlFile {
   readonly systemIdentifier: string;
   readonly state: (typeof states)[number];
-  /** Where the latest checkpoint record begins; after a clean end the last record there is. */
+  /** Where the latest checkpoint record begins. After a clean shutdown that is the last record. */
   readonly checkpoint: bigint;
-  /** Of the last checkpoint. */
+  /** The timeline of the latest checkpoint. */
   readonly timeline: number;
-  /** How far a standby must replay before its data are whole; null where nothing is needed. */
+  /** How far a standby must replay to be consistent. Null if no replay is needed. */
   readonly minRecovery: { readonly end: bigint; readonly timeline: number } | null;
 }
 
-/** Throws where the file is missing or says what no known server writes. */
+/** Throws if the file is missing or holds an unknown state. */
 export function readControlFile(dataDirectory: string): ControlFile {
   const bytes = bytesAt(join(dataDirectory, 'global', 'pg_control'), 0, 148);
   const state = states[bytes.readUInt32LE(16)];
   if (state === undefined) throw new Error(`${dataDirectory}/global/pg_control holds an unknown state`);
-  // 8 system identifier, 4 + 4 versions, 4 state (+ 4), 8 time, then the position; its redo position, then its timeline. That record's copy
-  // takes 88 bytes in all, then come 8 of unlogged tables and the minimum recovery point.
+  // Layout in bytes: system identifier 8, versions 4 + 4, state 4, padding 4, time 8, checkpoint position 8.
+  // A copy of the checkpoint record follows (88), which begins with the redo position and the timeline. Then
+  // come the LSN of unlogged tables (8) and the minimum recovery point.
   const end = bytes.readBigUInt64LE(136);
   return {
     systemIdentifier: bytes.readBigUInt64LE(0).toString(),

@@ -1,6 +1,6 @@
 /**
- * What the files of a data directory tell while its server is down: where its configuration is, which port and socket
- * it will have. A running server is asked instead (settings/server-source.ts).
+ * Reads from a stopped server's files where its configuration is, and which port and socket it will use. A
+ * running server is queried instead (settings/server-source.ts).
  */
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -11,7 +11,7 @@ import { type FileContents, lastValue, readConfigurationFile } from './configura
 import { textOf } from './text-of.js';
 
 export interface DataDirectory {
-  /** With PG_VERSION in it. */
+  /** The folder that holds PG_VERSION. */
   readonly path: string;
   readonly configFile: string;
   /** postgresql.conf, its includes, then postgresql.auto.conf. */
@@ -31,14 +31,14 @@ export function readDataDirectory(given: string): DataDirectory | string {
   return withFiles(named, inside);
 }
 
-/** The data directory itself, where its configuration folder may have been given. It need not be there just now. */
+/** Resolves a data directory or a configuration folder to the data directory, which need not exist now. */
 export function dataPlaceOf(given: string): string {
   return existsSync(join(given, 'PG_VERSION'))
     ? resolve(given)
     : (dataDirectoryNamedIn(given) ?? resolve(given));
 }
 
-/** By the postgresql.conf in that folder. */
+/** The data_directory setting of the postgresql.conf in that folder. */
 export function dataDirectoryNamedIn(folder: string): string | undefined {
   const file = join(folder, 'postgresql.conf');
   const named = existsSync(file)
@@ -47,7 +47,7 @@ export function dataDirectoryNamedIn(folder: string): string | undefined {
   return named === undefined ? undefined : resolve(named);
 }
 
-/** PostgreSQL's programs are run elsewhere: a path that is relative to this process would lead them astray. */
+/** Makes the path absolute, because PostgreSQL's programs run in another working directory. */
 function withFiles(given: string, configFile: string): DataDirectory {
   const path = resolve(given);
   const main = readConfigurationFile(configFile);
@@ -72,8 +72,8 @@ function configFileOf(path: string): string | undefined {
 }
 
 /**
- * The command line of the last start, as it must be for this directory: one that was moved or copied here still has the place it came from in
- * it, and pg_ctl would start what is there. Null = it is right as it is.
+ * Returns postmaster.opts corrected for this directory, or null if it is right. After a move or a copy the
+ * file still names the old path, and pg_ctl would start the server there.
  */
 export function correctedOptions(path: string): string | null {
   const text = textOf(join(path, 'postmaster.opts'));
@@ -83,13 +83,13 @@ export function correctedOptions(path: string): string | null {
   return corrected === text ? null : corrected;
 }
 
-/** A configuration folder is no such place. */
+/** Is `named` missing, or another data directory than `path`? A configuration folder is neither. */
 function isOtherData(named: string, path: string): boolean {
   if (!existsSync(named)) return true;
   return existsSync(join(named, 'PG_VERSION')) && !isSameFile(named, path);
 }
 
-/** data_directory of the configuration, where it leads to the data of another server. */
+/** The data_directory setting, if it points to another server's data. */
 export function otherDataNamedBy({ path, contents }: DataDirectory): string | null {
   const named = lastValue(contents.entries, 'data_directory') ?? '';
   return named.startsWith('/') && isOtherData(named, path) ? named : null;
@@ -106,7 +106,7 @@ function wordsOf(commandLine: string): readonly string[] {
   );
 }
 
-/** Socket folder, or localhost where there is none, and port: of the running server, else of the one to be started. */
+/** The socket folder (or localhost) and the port of the running server, or else of its next start. */
 export function localConninfo(directory: DataDirectory): string {
   const [, , , runningPort, runningSocket] = textOf(join(directory.path, 'postmaster.pid')).split('\n');
   const words = wordsOf(textOf(join(directory.path, 'postmaster.opts')));
@@ -122,8 +122,8 @@ export function localConninfo(directory: DataDirectory): string {
 }
 
 /**
- * What a conninfo leaves open of the address is that of the server of this directory, and not what PGHOST and PGPORT lead to. The port
- * is its own in any case: nobody knows it better.
+ * Completes a conninfo with the address of this directory's server, instead of PGHOST and PGPORT. A host in
+ * the conninfo is kept. The port always comes from the server's files, which are authoritative.
  */
 export function conninfoOfServer(directory: DataDirectory | string, given: string): string {
   if (typeof directory === 'string') return given;

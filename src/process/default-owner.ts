@@ -7,7 +7,9 @@ export interface Owner {
   readonly gid: number;
 }
 
-/** The user PostgreSQL runs as when this process is root: its own where there is one. Null = as this process. */
+/**
+ * The user that runs PostgreSQL if this process is root: postgres, or else nobody. Null if it is not root.
+ */
 export function ownerOfServers(): Owner | null {
   if (process.getuid?.() !== 0) return null;
   const rows = readFileSync('/etc/passwd', 'utf8')

@@ -1,4 +1,4 @@
-/** Where PostgreSQL's server programs are on this machine: in the folder given, or the system's. */
+/** Finds PostgreSQL's server programs on this host, in a given folder or in the system's usual places. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,14 +7,14 @@ import { ownerOfServers } from './default-owner.js';
 export interface PostgresInstallation {
   readonly binDirectory: string;
   readonly major: number;
-  /** As `postgres --version` says it. */
+  /** As printed by `postgres --version`. */
   readonly version: string;
 }
 
 export const oldestMajor = 14;
 export const newestMajor = 18;
 
-/** What is in that folder, or why it is of no use. */
+/** The installation in that folder, or why it cannot be used. */
 export function installationIn(binDirectory: string): PostgresInstallation | string {
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
     if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
@@ -46,7 +46,7 @@ function systemFolders(): readonly string[] {
   ];
 }
 
-/** Those of packages first, the newest of them before the others, then what PATH leads to. */
+/** Packaged installations come first, newest first, and then those on PATH. */
 export function systemInstallations(): readonly PostgresInstallation[] {
   return [...new Set(systemFolders())].flatMap((folder) => {
     if (!existsSync(join(folder, 'initdb'))) return [];
@@ -55,7 +55,10 @@ export function systemInstallations(): readonly PostgresInstallation[] {
   });
 }
 
-/** Root has PostgreSQL run by another user, who may not enter a clone in /root: why these programs are of no use then, else null. */
+/**
+ * Returns why the server's user cannot run these programs, or null if it can. Root runs PostgreSQL as another
+ * user, who may have no access to a folder such as /root.
+ */
 export function whyOutOfReach(binDirectory: string): string | null {
   const owner = ownerOfServers();
   if (owner === null) return null;
@@ -68,7 +71,7 @@ export function whyOutOfReach(binDirectory: string): string | null {
   );
 }
 
-/** Throws a text for the operator when there is none, or the folder given is of no use. */
+/** Throws a message for the operator if there is no installation, or if the given folder is unusable. */
 export function findPostgres(given: string | null): PostgresInstallation {
   const found = given === null ? firstInstallation() : installationIn(given);
   if (typeof found === 'string') throw new Error(found);

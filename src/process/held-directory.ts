@@ -1,23 +1,23 @@
 /**
- * A data directory held by a descriptor: it stays the one that was meant when it is renamed or its path leads elsewhere, as
- * long as this process lives. Linux only.
+ * Holds a data directory open by a file descriptor. While this process lives, it refers to the same directory
+ * even if that is renamed or its path is reused. Linux only.
  */
 import { closeSync, fstatSync, openSync } from 'node:fs';
 
 export class HeldDirectory {
   readonly #descriptor: number;
 
-  /** Throws where there is none. */
+  /** Throws if the directory does not exist. */
   constructor(path: string) {
     this.#descriptor = openSync(path, 'r');
   }
 
-  /** Leads to it whatever it is called by now. */
+  /** A path to the directory that stays valid after a rename. */
   get path(): string {
     return `/proc/self/fd/${this.#descriptor}`;
   }
 
-  /** Nothing can be written there any more. */
+  /** A deleted directory accepts no more files. */
   isDeleted(): boolean {
     return fstatSync(this.#descriptor).nlink === 0;
   }

@@ -1,6 +1,7 @@
 /**
- * after_command, fencing_command, async_command: shell commands of the operator, with placeholders and environment.
- * A failure is logged and recorded, never fatal; only fencing_command's failure has a consequence (in the core).
+ * Runs the operator's after_command, fencing_command and async_command, with placeholders and environment
+ * variables. A failure is logged and recorded, but never fatal. The core acts only on a failure of
+ * fencing_command.
  */
 
 import { addressOf } from '../core/detection/suspicion.js';
@@ -13,9 +14,9 @@ export interface HookOptions {
   readonly commands: () => Readonly<Record<HookCall['hook'], string>>;
   readonly deadlineMs: () => number;
   readonly dataDirectory: () => string;
-  /** Conninfo of this node as others know it, for host and port; null while unknown. */
+  /** A node's registered conninfo, for its host and port. Null while unknown. */
   readonly conninfoOf: (node: string) => string | null;
-  /** One line per command that ran. */
+  /** Called once for each command that ran. */
   readonly log: (outcome: {
     readonly hook: string;
     readonly event: string;
@@ -54,7 +55,7 @@ export class CommandHooks implements Hooks {
 
   #finished(call: HookCall, ok: boolean, detail: string, tookMs: number, ran = false): void {
     if (ran) this.#options.log({ hook: call.hook, event: call.event, ok, detail, tookMs });
-    // The core waits for these two, also where there is none.
+    // The core waits for the after and fencing hooks even if no command is configured.
     if (ran || call.hook !== 'async')
       this.#emit({ kind: 'hook-done', hook: call.hook, event: call.event, ok, detail, ran });
   }

@@ -1,7 +1,7 @@
 /**
- * Where the nodes of the cluster are, remembered by the worker in a file of the data directory: for a worker that starts
- * beside data that hold no readable registry, since they were half rewound or half copied when its predecessor died. The
- * file is kept by rewinds and copies, and belongs to the owner of the data alone: it holds passwords, as the registry does.
+ * Keeps the addresses of the cluster's nodes in a file in the data directory. A worker needs them if its
+ * predecessor died during a rewind or a copy, which leaves no readable registry. Rewinds and copies preserve
+ * the file. Only its owner may read it, because it holds passwords, as the registry does.
  */
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,7 +35,10 @@ export function isRemembered(
   return nodes.length === 0 || textOf(pathOf(dataDirectory)) === fileText(nodes);
 }
 
-/** And whether a boot may fence this server, null where that is not known. Written only where something changed. Never throws: it is for a bad day, and no reason for one. */
+/**
+ * Stores the nodes if they have changed. `isKept` says whether a reboot may fence this server (null:
+ * unknown). Never throws: the files only help in a recovery, and must not cause a failure themselves.
+ */
 export function rememberNodes(
   dataDirectory: string,
   nodes: readonly KnownNode[],
@@ -49,7 +52,7 @@ export function rememberNodes(
     replaceFile(pathOf(dataDirectory), text);
     chmodSync(pathOf(dataDirectory), 0o600);
   } catch {
-    // A full disk, or data that are being replaced: said again with the next change.
+    // The disk is full or the data are being replaced. The next change tries again.
   }
 }
 
@@ -71,8 +74,8 @@ interface Answer extends FoundMaster {
 }
 
 /**
- * The master as the nodes themselves say it. It must be the newest of a majority, the asking node counted among them: a
- * deposed one that nobody has told yet must not be copied. Throws why there is none.
+ * Asks the other nodes for the master, and throws if there is none. The master must have the newest epoch on
+ * a majority, counting this node. Otherwise a deposed master that does not know it yet could be copied.
  */
 export async function findMaster(nodes: readonly KnownNode[], self: string): Promise<FoundMaster> {
   if (nodes.length === 0) throw new Error('no node of the cluster is known here');

@@ -11,7 +11,7 @@ const fallbackName = 'pgkeeper-start.log';
 const openBoundMs = 5000;
 
 interface Remembered {
-  /** A base backup takes this file to other nodes, where it does not count. */
+  /** A base backup copies this record to other nodes. The path shows that it does not apply there. */
   readonly dataDirectory: string;
   readonly logFile: string;
   /** The process id and start time of the postmaster that was seen. */
@@ -44,7 +44,7 @@ export async function runningPostmaster(
   return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;
 }
 
-/** Looks once for each start of the server: later the file may have been renamed by logrotate. */
+/** Records the log file once for each server start, because logrotate may rename it later. */
 export async function learnLogFile(dataDirectory: string): Promise<void> {
   const running = await runningPostmaster(dataDirectory);
   if (running === null) return;
@@ -71,7 +71,7 @@ async function stderrOf(pid: string): Promise<string | null> {
   }
 }
 
-/** With logging_collector on, only the collector, the postmaster's first child, still has the original stderr. */
+/** With logging_collector on, only the collector (the postmaster's first child) has the original stderr. */
 async function stderrOfCollector(postmaster: string): Promise<string | null> {
   const [first = ''] = (await textOf(`/proc/${postmaster}/task/${postmaster}/children`)).split(' ');
   return first === '' ? null : stderrOf(first);
@@ -81,7 +81,7 @@ export function fallbackLogFile(dataDirectory: string): string {
   return join(dataDirectory, fallbackName);
 }
 
-/** The file as before if the server's user can append to it, else the fallback. */
+/** The previous log file if the server's user can append to it, or else the fallback. */
 export async function logFileForStart(dataDirectory: string): Promise<string> {
   const logFile = await rememberedLogFile(dataDirectory);
   if (logFile === null) return fallbackLogFile(dataDirectory);

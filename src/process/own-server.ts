@@ -1,4 +1,4 @@
-/** The OwnServer port over ServerControl: each request once at a time, every outcome an event. */
+/** Implements the OwnServer port with ServerControl. Reports the outcome of each request as an event. */
 
 import { existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -34,19 +34,21 @@ export class LocalServer implements OwnServer {
   readonly #emit: Emit;
   readonly #ownConninfo: string;
   readonly #disk: Disk;
-  /** The last that the core has told. */
+  /** The nodes that the core last reported. */
   #nodes: readonly KnownNode[] = [];
   #isKept: boolean | null = null;
   #isRemembering = false;
-  /** How often the server was to be fenced: a start as master that has waited over one of them would take the mark away. */
+  /**
+   * Counts fencings. A start as master fails if one happened while it waited, or it would remove the fence.
+   */
   #retirements = 0;
-  /** Told with the start that succeeds, which may not be the first one after it. */
+  /** Describes a fresh copy. It is reported with the next successful start, which may be a later attempt. */
   #madeAnew = '';
-  /** The last processes of that server may still be there, and take no session. */
+  /** The last clean stop. Some server processes may remain, but they accept no sessions. */
   #stopped: CleanStop | null = null;
   /** What markFenced could not write. */
   #unmarked: Marks | null = null;
-  /** Writes those marks when a frozen data directory has thawed. */
+  /** Writes the pending fence once a hung data directory responds again. */
   #lateMark: Promise<void> | null = null;
 
   constructor(
@@ -68,8 +70,9 @@ export class LocalServer implements OwnServer {
           return this.#emit({ kind: 'server-inspected', server: 'running', standby: false });
         this.#emit({
           kind: 'server-inspected',
-          // A fenced server was stopped by a worker that did not live to go on: it is started, not left alone.
-          // One that was never a node is no worker's business, however it ended: nobody would lead it out of recovery again.
+          // A fenced server counts as crashed, so that it is started: the worker that stopped it has died. A
+          // server that was never a node is left alone however it ended, because nobody would promote it
+          // again.
           server: server.fenced || (!server.clean && this.nodes().length > 0) ? 'crashed' : 'stopped-clean',
           standby: server.standbySignal,
           isFenced: server.fenced,
@@ -79,15 +82,15 @@ export class LocalServer implements OwnServer {
     );
   }
 
-  /** Dead first, then marked: votes are given back only when both are done, or the disk takes no marks. */
+  /** Kills the server, then fences it. Votes are freed only after both, or if the disk accepts no fence. */
   retire(names: string | null, diverged = false): void {
     const marks = { names, diverged: diverged || this.#unmarked?.diverged === true };
     this.#retirements += 1;
     const retired = async () => {
       if (this.#stopped?.holds() === true)
         return this.#mark(marks, await this.#disk.responds('data', markBoundMs));
-      // First of all, so that a supervisor's restart between the two steps brings up no master.
-      // A disk that takes no file must not keep the server alive, so it does not matter here whether this works.
+      // Create standby.signal first, so that a supervisor's restart between the two steps starts no master. A
+      // failure is ignored, because a disk that accepts no file must not keep the server alive.
       await this.#control.hinderWritableStart();
       const killed = killServer(this.#disk.dataDirectory, endBoundMs);
       const responds = this.#disk.responds('data', markBoundMs);
@@ -104,7 +107,7 @@ export class LocalServer implements OwnServer {
     );
   }
 
-  /** Where nothing can be written no server can be started either: nobody has to wait for this mark. */
+  /** Postpones the fence if the disk accepts no writes. That is safe, because no server can start there. */
   #mark(marks: Marks, diskResponds: boolean): void {
     if (!diskResponds) {
       this.#unmarked = marks;
@@ -131,8 +134,8 @@ export class LocalServer implements OwnServer {
   }
 
   /**
-   * Starting and rejoining write synchronously, so they wait here for a frozen disk. A killed process may
-   * still finish a write at the thaw, so they wait for that too.
+   * Starting and rejoining write synchronously, so they first wait here for a hung disk. They also wait for
+   * killed processes, which may still finish a write when the disk responds again.
    */
   async #untilDiskIsUsable(): Promise<void> {
     await this.#disk.untilResponding();
@@ -142,7 +145,10 @@ export class LocalServer implements OwnServer {
       await delay(killedPollMs);
   }
 
-  /** Its directory may have been replaced, or its processes be out of sight: who still answers is not dead. */
+  /**
+   * Asks the server itself, because the kill misses processes that are hidden or whose directory was
+   * replaced.
+   */
   #takesWrites(): Promise<boolean> {
     const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: 500 };
     return withClient(this.#ownConninfo, options, async (client) => {
@@ -158,11 +164,11 @@ export class LocalServer implements OwnServer {
     );
   }
 
-  /** One that does not stop in time is ended for certain: what comes next is a start. */
+  /** Kills a server that does not stop in time, because a start comes next. */
   stop(deadlineMs: number): void {
     const stopped = (ok: boolean, detail: string, end: bigint | null) =>
       this.#emit({ kind: 'server-stopped', ok, detail, end: end === null ? null : (end as Lsn) });
-    // Of a handover before, after which somebody else has started the server.
+    // Forget the stop of an earlier handover, after which somebody else started the server.
     this.#stopped = null;
     this.#control.stopCleanly(deadlineMs).then(
       (cleanStop) => {
@@ -187,7 +193,8 @@ export class LocalServer implements OwnServer {
       const made = await finishUnfinished(this.#control, this.#nodeName);
       if (made !== '') this.#madeAnew = made;
       if (as === 'master' && this.#retirements !== retirements) throw new Error(fencedMeanwhile);
-      // One that was started and promoted since shows no recovery in pg_control.
+      // pg_control shows no recovery for a server that was started and promoted since the stop, so check
+      // here.
       if (as === 'master' && stopped?.holds() === false) throw new Error(startedByOthers);
       await this.#control.start(startBoundMs, as);
       const detail = this.#madeAnew;
@@ -255,7 +262,7 @@ export class LocalServer implements OwnServer {
       .catch(() => undefined);
   }
 
-  /** As the core has told this worker, or as an earlier worker has left them in the data directory. */
+  /** The nodes that the core has reported, or else those that an earlier worker stored. */
   nodes(): readonly KnownNode[] {
     return this.#nodes.length > 0 ? this.#nodes : this.#control.nodes();
   }

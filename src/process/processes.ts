@@ -1,6 +1,7 @@
 /**
- * The processes of one PostgreSQL server, found by their working directory: PostgreSQL runs all of them in its data
- * directory, also those whose postmaster is gone. Zombies are dead; stopped processes are alive.
+ * Finds and kills the processes of one PostgreSQL server. They are identified by their working directory,
+ * which is the data directory even after the postmaster has died. Zombies count as dead, and stopped
+ * processes as alive.
  */
 import { execFileSync } from 'node:child_process';
 import { type BigIntStats, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs';
@@ -11,18 +12,22 @@ import { textOf } from './text-of.js';
 export interface ServerProcess {
   readonly pid: number;
   readonly parent: number;
-  /** As `ps` shows it, such as "postgres: walreceiver streaming 0/3000060"; '' = gone. Read when asked for: the kernel may let that wait. */
+  /**
+   * The title as in `ps`, such as "postgres: walreceiver streaming 0/3000060". Empty if the process is gone.
+   * It is read on demand, because the read can block in the kernel.
+   */
   readonly title: string;
 }
 
-/** All living processes of the server in that directory. An unreadable entry belongs to another user's program. */
+/** All living processes of the server in that directory. Unreadable entries belong to other users. */
 export function serverProcesses(dataDirectory: string): readonly ServerProcess[] {
   return process.platform === 'linux' ? fromProc(dataDirectory) : fromPs(dataDirectory);
 }
 
 /**
- * Compared by inode: a directory that was renamed under a running server is still the same. Only the directories of PostgreSQL's own
- * processes are asked for: one whose mount does not answer would hold up whoever asks, and must not keep a server from being ended.
+ * Compares directories by inode, so a directory renamed under a running server still matches. Only the
+ * working directories of PostgreSQL processes are examined: another process's hung mount would block the
+ * scan, and must not prevent a kill.
  */
 function fromProc(dataDirectory: string): readonly ServerProcess[] {
   const found: ServerProcess[] = [];
@@ -32,7 +37,7 @@ function fromProc(dataDirectory: string): readonly ServerProcess[] {
     try {
       const stat = readFileSync(`/proc/${entry}/stat`, 'utf8');
       const [, name = '', state = '', parent = '0'] = /^\d+ \((.*)\) (\S) (\d+)/s.exec(stat) ?? [];
-      // Packages that start it through a script give it a name around the usual one.
+      // Some packages start the server through a wrapper, whose name only contains the usual one.
       if (!/postgres|postmaster/.test(name) || state === 'Z' || state === 'X') continue;
       if (!isIn(entry, Number(parent), identity, dataDirectory)) continue;
       found.push({
@@ -43,34 +48,37 @@ function fromProc(dataDirectory: string): readonly ServerProcess[] {
         },
       });
     } catch {
-      // Gone meanwhile, or not ours to see.
+      // The process has exited, or belongs to another user.
     }
   }
   return found;
 }
 
 interface Identity {
-  /** Null where its disk answers nothing any more, and was never seen before. */
+  /** Null if the disk is lost and the directory was never seen before. */
   readonly directory: BigIntStats | null;
   readonly isGone: boolean;
-  /** As the kernel names it, without links: all that can be compared on a lost disk. */
+  /** The path as the kernel reports it, without symlinks. On a lost disk nothing else can be compared. */
   readonly place: string;
 }
 
 const identities = new Map<string, Identity & { readonly directory: BigIntStats }>();
 
 /**
- * What every look at a file says on a file system that shut itself down (XFS after an error of its log), on a network file system that is
- * gone, and on one in user space whose program died. The processes in it live on, and a server goes on acknowledging.
+ * The errors of a lost file system: one that shut itself down (XFS after a log error), a network file system
+ * that is gone, or a FUSE file system whose daemon died. Processes on it live on, and a server keeps
+ * acknowledging commits.
  */
 const lostDisk: ReadonlySet<unknown> = new Set(['EIO', 'ESTALE', 'ENOTCONN']);
 
 const codeOf = (error: unknown) => (error as NodeJS.ErrnoException).code;
 
-/** Where a descriptor leads, also after its directory was renamed; null: the path is an ordinary one. */
+/** The current target of a descriptor's path in /proc, even after a rename. Null for an ordinary path. */
 const placeHeld = (path: string) => (path.startsWith('/proc/') ? readlinkSync(path) : null);
 
-/** Of a directory that is gone (removed, its disk lost) the last one known: its server may run on. */
+/**
+ * For a removed directory or a lost disk, returns the last known identity: the server may still be running.
+ */
 function identityOf(path: string): Identity {
   const known = identities.get(path);
   try {
@@ -90,15 +98,15 @@ function identityOf(path: string): Identity {
   }
 }
 
-/** The next directory that is made may get the number of one that is gone: then only the time of birth tells them apart. */
+/** A new directory may reuse the inode of a removed one. Then only the birth time tells them apart. */
 function isSame({ directory, isGone }: Identity, other: BigIntStats): boolean {
   if (other.ino !== directory?.ino || other.dev !== directory.dev) return false;
   return !isGone || other.birthtimeNs === directory.birthtimeNs;
 }
 
 /**
- * A server with capabilities of its own (systemd's AmbientCapabilities) hides its directory from the same user: then it is the one that
- * postmaster.pid names, with its children.
+ * A server with extra capabilities (systemd's AmbientCapabilities) hides its working directory even from the
+ * same user. Then the process in postmaster.pid and its children count as the server.
  */
 function isIn(entry: string, parent: number, identity: Identity, path: string): boolean {
   try {
@@ -112,7 +120,7 @@ function isIn(entry: string, parent: number, identity: Identity, path: string): 
   }
 }
 
-/** The directory in /proc belongs to root where the process hides: only its status tells. */
+/** Reads the uid from the status file, because root owns the /proc directory of such a hidden process. */
 function userOf(entry: string): bigint | null {
   const [, user] = /^Uid:\s+(\d+)/m.exec(readFileSync(`/proc/${entry}/status`, 'utf8')) ?? [];
   return user === undefined ? null : BigInt(user);
@@ -126,7 +134,7 @@ function namedPostmaster(dataDirectory: string): number | null {
   }
 }
 
-/** Elsewhere: the postmaster named in postmaster.pid, and its children. */
+/** On systems other than Linux: the postmaster named in postmaster.pid, and its children. */
 function fromPs(directory: string): readonly ServerProcess[] {
   const postmaster = namedPostmaster(directory);
   if (postmaster === null) return [];
@@ -147,15 +155,15 @@ function kill(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** SIGKILL to every process of the server until a look finds none. False when some are left after `boundMs`. */
+/** Sends SIGKILL to the server's processes until none is left. False if some remain after `boundMs`. */
 export async function endAllProcesses(dataDirectory: string, boundMs: number): Promise<boolean> {
   const until = performance.now() + boundMs;
   for (;;) {
     const left = serverProcesses(dataDirectory);
     if (left.length === 0) return true;
     if (performance.now() > until) return false;
-    // Stopped first, so that none reacts to the death of another. It would log that, and with the log on a
-    // frozen disk it would hang there and keep its connection open.
+    // Stop all processes first, so that none reacts to the death of another. It would log that, and with the
+    // log on a hung disk it would block there and keep its connection open.
     for (const { pid } of left) kill(pid, 'SIGSTOP');
     for (const { pid } of left) kill(pid, 'SIGKILL');
     await delay(2);
@@ -195,7 +203,7 @@ export async function killServer(dataDirectory: string, boundMs: number): Promis
   return false;
 }
 
-/** Ends the WAL receiver, so that the startup process asks primary_conninfo again. */
+/** Terminates the WAL receiver, so that the startup process reconnects with the current primary_conninfo. */
 export function endWalReceiver(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bwalreceiver\b/);
 }

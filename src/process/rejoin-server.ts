@@ -1,6 +1,7 @@
 /**
- * A server brought back as a standby: stopped, what only it had set aside, rewound or else copied, pointed at the master,
- * started. Fenced all the way: the mark goes only when the data are on the master's history.
+ * Brings a server back as a standby. Stops it, sets aside the WAL that only it has, rewinds or copies it,
+ * points it at the master, and starts it. The fence is removed only when the data are on the master's
+ * history.
  */
 
 import { nowhereConninfo } from '../core/detection/following.js';
@@ -26,28 +27,29 @@ export const copyReasons = {
 
 export interface RejoinRequest {
   readonly source: string;
-  /** Why only a fresh copy helps; null = a rewind may do. */
+  /** Why a fresh copy is required. Null if a rewind may be enough. */
   readonly copyBecause: string | null;
-  /** The old data may go before a copy is there, where it cannot be made beside them. */
+  /** The old data may be removed first, if the copy cannot be made beside them. */
   readonly mayEmpty: boolean;
   /** primary_conninfo with which the server comes back. */
   readonly follow: string;
-  /** Both have the last timeline, and only its number is the same. */
+  /** This server's last timeline has the same number as a timeline of the source, but different WAL. */
   readonly sameNumberTwice: boolean;
   readonly onLost: (lost: LostWal) => void;
   /** For the log and the events table. */
   readonly onNote?: (note: Note) => void;
 }
 
-/** Resolves with what was done, in words. */
+/** Resolves with a description of what was done. */
 export async function rejoinServer(control: ServerControl, request: RejoinRequest): Promise<string> {
   const { follow, source } = request;
-  // A copy that cannot be made must not cost a server that runs.
+  // Check first, so that a running server is not stopped for a copy that cannot be made.
   if (request.copyBecause !== null || control.unfinished() !== null)
     await control.prepareCopy(source, request.mayEmpty);
   await control.prepareRejoin();
   await control.stop('fast', stopBoundMs);
-  // No session can change it any more: whoever pointed this server elsewhere counts on it.
+  // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
+  // on that ballot.
   if (ballotOf(control.followed()) > ballotOf(follow)) {
     if (control.unfinished() === null) await control.start(startBoundMs);
     throw new Error('an election pointed this server elsewhere meanwhile');
@@ -64,7 +66,7 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   return detail;
 }
 
-/** Without the slot it names a standby does not stream. */
+/** A standby does not stream if its primary_slot_name is missing on the source. */
 async function hasSlot(source: string, slot: string): Promise<boolean> {
   try {
     return await withClient(
@@ -116,7 +118,7 @@ async function renew(control: ServerControl, asked: RejoinRequest): Promise<stri
   return `fresh copy, since a rewind was not possible (${rewind.reason})${notKept}${left}`;
 }
 
-/** Whatever goes wrong with it, the node is to come back. */
+/** Never throws, because the node must rejoin even if its lost WAL cannot be saved. */
 async function setAside(control: ServerControl, request: RejoinRequest): Promise<string> {
   try {
     const lost = await control.setLostWalAside(request.source, request.sameNumberTwice);
@@ -142,8 +144,9 @@ async function archive(control: ServerControl, request: RejoinRequest): Promise<
 }
 
 /**
- * Data that a rewind or copy left half done hold no registry to read, so nobody can tell this worker which master to come
- * back to: it asks the nodes it remembers, and starts on a copy that follows nobody. From there it goes on as any fenced server.
+ * Replaces half rewound or half copied data by a fresh copy. Such data have no readable registry, so the
+ * worker asks the remembered nodes for the master. The copy is fenced, and then rejoins like any fenced
+ * server.
  */
 export async function finishUnfinished(control: ServerControl, nodeName: string): Promise<string> {
   const unfinished = control.unfinished();
@@ -153,7 +156,8 @@ export async function finishUnfinished(control: ServerControl, nodeName: string)
     const master = await findMaster(control.nodes(), nodeName);
     const followed = control.followed();
     const ballot = ballotOf(followed);
-    // What this node had may have been counted for a newer one, which is down: with an older history in its place that would be lost.
+    // This node's WAL may have been counted for a newer master that is now down. Copying an older history
+    // over it would lose that WAL.
     if (master.epoch < ballot)
       throw new Error(
         `${master.name} is the master of epoch ${master.epoch}, and this node has followed one of epoch ${ballot}`,

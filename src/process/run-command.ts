@@ -16,7 +16,7 @@ export interface CommandResult {
 }
 
 export interface CommandOptions {
-  /** Null = it may take as long as it takes: for what somebody else watches. */
+  /** Null means no limit, for a program that the caller watches in another way. */
   readonly deadlineMs: number | null;
   readonly environment?: Readonly<Record<string, string>>;
   /** Runs as the owner of that path when this process is root. */
@@ -25,9 +25,9 @@ export interface CommandOptions {
   readonly cwd?: string;
   /** All of stdout and stderr, in pieces as they come. */
   readonly onOutput?: (text: string) => void;
-  /** Ends only with the last word: of programs that leave nothing running behind. */
+  /** Waits for the end of the output. Only for programs that leave no process running. */
   readonly readsAll?: boolean;
-  /** Ends the program, and with it what it has started. */
+  /** Kills the program and the processes that it has started. */
   readonly signal?: AbortSignal;
 }
 
@@ -52,8 +52,8 @@ function hasAccount(uid: number): boolean {
 }
 
 /**
- * spawn takes all other groups away from a child that it gives another user. A server needs them: on Debian its TLS key is
- * readable for the group ssl-cert. setpriv (util-linux) keeps them; where it cannot, spawn does it without.
+ * Switches the user with setpriv (util-linux) if possible, and otherwise with spawn, which drops
+ * supplementary groups. A server needs those groups: on Debian its TLS key is readable by the group ssl-cert.
  */
 function switched(
   program: string,
@@ -68,8 +68,8 @@ function switched(
 
 function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.ProcessEnv {
   const own = Object.entries(process.env);
-  // A server outlives the worker that starts it, and hands its environment on: the worker's settings and passwords are not for it.
-  // With PGHOSTADDR it would stream from that address, whatever host primary_conninfo names.
+  // A server outlives its worker and passes its environment on, so it must not get the worker's settings and
+  // passwords. With PGHOSTADDR it would stream from that address, whatever host primary_conninfo names.
   const isForServers = ([name]: readonly [string, unknown]) =>
     !/^(PGKEEPER_|PGPASSWORD$|PGHOSTADDR$)/.test(name);
   const inherited = options.asOwnerOf === undefined ? own : own.filter(isForServers);
@@ -79,7 +79,7 @@ function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.Pro
   return environment;
 }
 
-/** Without memory or processes spawn throws, or gives a child without pipes. */
+/** When memory or processes run out, spawn throws or returns a child without pipes. */
 function started(program: string, args: readonly string[], options: SpawnOptions): ChildProcess | string {
   try {
     return spawn(program, args, options);
@@ -104,7 +104,7 @@ export function runProgram(
       cwd: options.cwd ?? '/',
       env: environmentFor(options, identity.uid !== undefined),
       stdio: ['ignore', 'pipe', 'pipe'],
-      // A group of its own, so that the deadline ends what the command has started as well.
+      // A separate process group, so that the deadline also kills what the command has started.
       detached: true,
     });
     if (typeof child === 'string') {
@@ -136,7 +136,7 @@ export function runProgram(
       resolve({ ok: ok && !timedOut, output: output.trim(), timedOut, exit });
     };
     child.on('error', (error) => finish(false, error.message));
-    // Else 'exit' and not 'close': a server started by the command keeps the pipes open for ever.
+    // The default is 'exit', because a server started by the command keeps the pipes open forever.
     child.on(options.readsAll === true ? 'close' : 'exit', (code: number | null, signal: string | null) =>
       setImmediate(() => finish(code === 0, code === null ? `signal ${signal}` : `exit code ${code}`)),
     );
@@ -152,11 +152,11 @@ function endGroup(pid: number | undefined): void {
   try {
     process.kill(-pid, 'SIGKILL');
   } catch {
-    // Gone by itself.
+    // The group has already exited.
   }
 }
 
-/** One text for an error message. */
+/** Describes a failed command in one line, for an error message. */
 export function describeFailure(what: string, result: CommandResult, deadlineMs: number | null): string {
   const how = result.timedOut ? `not finished in ${deadlineMs} ms` : result.exit;
   return `${what}: ${how}${result.output === '' ? '' : `: ${result.output.split('\n').slice(-5).join(' | ')}`}`;

@@ -1,7 +1,7 @@
 /**
- * Handing a conninfo to a PostgreSQL program without showing its secrets in the process list: a command line is for everybody
- * to read. Passwords go by environment. What has no variable there (sslpassword) goes by a service file that only the
- * program's user may read, and that is gone when the program has ended.
+ * Passes a conninfo to a PostgreSQL program without putting secrets on the command line, which everybody can
+ * read. The password goes into the environment. Secrets without a variable (sslpassword) go into a service
+ * file that only the program's user can read. The file is removed when the program exits.
  */
 import { chownSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,14 +11,14 @@ import { resolveKeywords, withoutService } from '../postgres/connection-paramete
 import { withoutLimits } from '../postgres/session-settings.js';
 
 export interface ProgramAccess {
-  /** What the program is given to connect with. */
+  /** The conninfo for the program's command line. */
   readonly conninfo: string;
   readonly environment: Readonly<Record<string, string>>;
 }
 
 /**
- * For programs that wait for a server without a deadline of their own: a host that is gone is noticed by the kernel, within
- * half a minute at most. What the conninfo says itself stands.
+ * Defaults for programs that have no timeout of their own. With them the kernel detects a lost host within
+ * half a minute. Values in the conninfo take precedence.
  */
 const lifeSigns: Readonly<Record<string, string>> = {
   connect_timeout: '10',
@@ -31,7 +31,7 @@ const lifeSigns: Readonly<Record<string, string>> = {
 
 const serviceName = 'pgkeeper';
 
-/** Runs `work` with what a program needs that runs as the owner of that path. */
+/** Calls `work` with the conninfo and environment for a program that runs as the owner of `asOwnerOf`. */
 export async function withProgramAccess<T>(
   conninfo: string,
   asOwnerOf: string,
@@ -48,7 +48,7 @@ export async function withProgramAccess<T>(
     open.delete(keyword);
     return value === undefined ? [] : [[keyword, value] as const];
   });
-  // What this process was started with is not handed on by itself (run-command.ts).
+  // The program does not inherit PGPASSWORD from this process (run-command.ts), so it is passed explicitly.
   const password = resolved.get('password');
   const environment = {
     ...(password === undefined ? {} : { PGPASSWORD: password }),
@@ -56,7 +56,7 @@ export async function withProgramAccess<T>(
     ...(process.env['PGHOSTADDR'] ? { PGHOSTADDR: resolved.get('hostaddr') ?? '' } : {}),
   };
   const others = secrets.filter(([keyword]) => keyword !== 'password');
-  // The service of this file also keeps libpq from looking PGSERVICE up again.
+  // Naming a service in our own file also keeps libpq from looking up PGSERVICE again.
   if (others.length === 0 && process.env['PGSERVICE'] === undefined)
     return work({ conninfo: formatConninfo(open), environment });
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
@@ -72,7 +72,7 @@ export async function withProgramAccess<T>(
   }
 }
 
-/** Such a file knows no quotes: each line is taken as it is, without the spaces at its ends. */
+/** A service file has no quoting. libpq takes each line literally, without leading and trailing spaces. */
 function writeServiceFile(
   folder: string,
   secrets: readonly (readonly [string, string])[],

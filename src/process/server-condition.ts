@@ -1,4 +1,4 @@
-/** What became of a server, by its processes and files. */
+/** Determines from its processes and files whether a server is running, and how it stopped. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isMarkedFenced, wasHandingOver } from './clean-stop.js';
@@ -27,10 +27,10 @@ export function inspectServer(data: string): ServerCondition {
   if (readUnfinished(data) !== null)
     return { kind: 'stopped', clean: false, standbySignal: true, fenced: true, unfinished: true };
   const handingOver = wasHandingOver(data);
-  // The sign of a handover is no sign that this was a standby.
+  // The standby.signal of a handover does not mean that the server was a standby.
   const standbySignal = !handingOver && existsSync(join(data, 'standby.signal'));
   const clean = isCleanEnd(readControlFile(data).state);
-  // Looked at again after the files: a server that was started meanwhile is not stopped.
+  // Check again after reading the files, because the server may have been started meanwhile.
   if (isRunning(data)) return { kind: 'running' };
   const fenced = isMarkedFenced(data) || handingOver;
   return { kind: 'stopped', clean, standbySignal, fenced, unfinished: false };

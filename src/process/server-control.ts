@@ -1,6 +1,6 @@
 /**
- * One PostgreSQL server as processes and files: what became of it, its certain end, start, stop, the mark that lets it
- * come back only as a standby that follows nobody, rewind and copy. No decision is taken here.
+ * Controls one PostgreSQL server through its processes and files: inspect, kill, start, stop, fence, rewind
+ * and copy. A fenced server can start only as a standby that follows nobody. No decisions are made here.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -38,18 +38,18 @@ import {
 } from './start-configuration.js';
 import { removeStaleLocks, ServerLog, setLaterTimelinesAside } from './start-traces.js';
 
-/** A file is made in less, where the disk takes one. */
+/** A working disk creates a file in less time than this. */
 const signalBoundMs = 100;
 
 export interface ServerControlOptions {
   /** May become known only once the server answers. */
   readonly dataDirectory: () => string;
-  /** Folder of postgres, pg_ctl, pg_rewind; null = where the server was last started from. */
+  /** The folder of postgres, pg_ctl and pg_rewind. Null means the folder of the server's last start. */
   readonly binDirectory: () => string | null;
   /** Shell commands for servers that systemd or pg_ctlcluster manages; empty = pg_ctl. */
   readonly startCommand: () => string;
   readonly stopCommand: () => string;
-  /** How much WAL is kept aside that is lost by rewinds and copies. */
+  /** How much of the WAL that rewinds and copies discard is set aside. */
   readonly lostWalLimitBytes?: () => number;
   /** For the log and the events table. */
   readonly onNote?: (note: Note) => void;
@@ -62,37 +62,42 @@ export interface ServerControl {
   endAllProcesses(boundMs: number): Promise<boolean>;
   /** From now on nobody can start this server as a master. */
   forbidWritableStart(): void;
-  /** The same without waiting long for the disk: for who ends a server that may be writable. */
+  /** Like forbidWritableStart, but waits only briefly for the disk. Used before killing a possible master. */
   hinderWritableStart(): Promise<void>;
-  /** `diverged`: its data have left the cluster's history, as those of a master restored from an old backup. */
+  /**
+   * `diverged`: the data have left the cluster's history, as when a master is restored from an old backup.
+   */
   markFenced(names: string | null, diverged?: boolean): void;
-  /** primary_conninfo in the keeper's own file; '' = none. */
+  /** primary_conninfo in postgresql.auto.conf, or '' if it is not set. */
   followed(): string;
   follow(conninfo: string): void;
-  /** primary_slot_name in the keeper's own file; '' = none. */
+  /** primary_slot_name in postgresql.auto.conf, or '' if it is not set. */
   followedSlot(): string;
-  /** The mark is gone, and the server comes back as a standby of that master, by that slot ('' = none). */
+  /** Removes the fence, and makes the server a standby of `follow` with that slot ('' for none). */
   markStandbyOf(follow: string, slot: string): void;
   start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
   stopCleanly(deadlineMs: number): Promise<CleanStop>;
   stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void>;
-  /** It has other WAL than the source before their fork, which no rewind removes. */
+  /** Does the local WAL differ from the source's before their fork? No rewind can fix that. */
   hasOtherWal(source: string): Promise<boolean>;
   rewind(source: string): Promise<RewindOutcome>;
-  /** Throws why no copy can be made, while the server may still run. `mayEmpty`: the old data may go before the copy is there. */
+  /**
+   * Throws if no copy can be made. The server may still be running. `mayEmpty`: the old data may be removed
+   * before the copy exists.
+   */
   prepareCopy(source: string, mayEmpty: boolean): Promise<void>;
-  /** Resolves with what there is to say about the old data; '' = nothing, they are gone. */
+  /** Resolves with a remark on old data that could not be removed, or with ''. */
   copy(source: string, mayEmpty: boolean): Promise<string>;
-  /** Before either: what only this server had. Null where that is nothing. */
+  /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
   /** Saves what the stop of the server would destroy: the name of its log, its environment, unarchived WAL. */
   prepareRejoin(): Promise<void>;
   /** Before a rewind or copy: archives what this server left pending as a master, up to the fork. */
   archivePendingWal(source: string, sameNumberTwice: boolean, onNote: (note: Note) => void): Promise<void>;
-  /** The mark of data that are neither the old nor the new ones: nobody may start them. */
+  /** The marker of half rewound or half copied data, on which no server may start. */
   unfinished(): Unfinished | null;
   remember(nodes: readonly KnownNode[], isKept: boolean | null): void;
-  /** As last remembered. */
+  /** The nodes that `remember` last stored. */
   nodes(): readonly KnownNode[];
   endWalReceiver(): Promise<void>;
 }
@@ -103,9 +108,9 @@ export function createServerControl(options: ServerControlOptions): ServerContro
 
 class LocalServerControl implements ServerControl {
   readonly #options: ServerControlOptions;
-  /** How often the server was to be kept from starting as a master. */
+  /** Counts the requests to keep the server from starting as a master. */
   #fencings = 0;
-  /** That of the postmaster before a rejoin stopped it. */
+  /** The postmaster's environment from before a rejoin stopped it. */
   #environment: Readonly<Record<string, string>> = {};
 
   constructor(options: ServerControlOptions) {
@@ -138,7 +143,7 @@ class LocalServerControl implements ServerControl {
 
   forbidWritableStart(): void {
     this.#fencings += 1;
-    // A rewind that was broken off has left a pipe there.
+    // An interrupted rewind may have left a named pipe there.
     const isThere = statSync(this.#standbySignal, { throwIfNoEntry: false })?.isFile() === true;
     if (!isThere) replaceFile(this.#standbySignal, '');
   }
@@ -176,7 +181,7 @@ class LocalServerControl implements ServerControl {
     this.forbidWritableStart();
     changeConfiguration(this.#autoConf, {
       primary_conninfo: follow,
-      // Empty, and not taken out: it may stand in postgresql.conf too.
+      // An empty value is written, not removed, because postgresql.conf may set it too.
       primary_slot_name: slot,
       ...withoutRecoveryTarget(this.#data),
       'pg_keeper.fenced': null,
@@ -193,7 +198,7 @@ class LocalServerControl implements ServerControl {
     if (this.unfinished() !== null) throw new Error('the data are half rewound or half copied');
     restoreFromAside(this.#data);
     keepToThisData(this.#data);
-    // Whoever was here before, and wherever it broke off: this program starts standbys only, but for a handover that failed.
+    // Whatever state an earlier run left, pgkeeper starts only standbys, except after a failed handover.
     if (as === 'standby') {
       this.forbidWritableStart();
       voidRecoveryTarget(this.#data);
@@ -211,10 +216,10 @@ class LocalServerControl implements ServerControl {
     if (!started) throw new Error(failure);
   }
 
-  /** Null = it runs, else why not. */
+  /** Returns null if the server is running, or else the reason. */
   async #startOnce(boundMs: number, logFile: string): Promise<string | null> {
     const command = this.#options.startCommand();
-    // restart and not start: it repeats the options of the last start, such as Debian's config_file.
+    // Use restart, because it repeats the options of the last start, such as Debian's config_file.
     const args = [
       existsSync(join(this.#data, 'postmaster.opts')) ? 'restart' : 'start',
       '-D',
@@ -229,7 +234,7 @@ class LocalServerControl implements ServerControl {
     ];
     const words = new ServerLog(this.#data, logFile);
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
-    // A standby that is still replaying when the time is up has started all the same.
+    // A standby that is still replaying at the timeout counts as started.
     if (result.ok || serverProcesses(this.#data).length > 0) return null;
     return describeFailure('starting the server', result, boundMs) + words.complaints();
   }
@@ -237,7 +242,7 @@ class LocalServerControl implements ServerControl {
   async stopCleanly(deadlineMs: number): Promise<CleanStop> {
     const command = this.#options.stopCommand();
     const byCommand = command === '' ? null : () => this.stop('fast', deadlineMs);
-    // Whoever starts the server before the handover is at its end (a supervisor, a boot) gets a standby, and one that stays so.
+    // If a supervisor or a reboot starts the server during the handover, it must be a standby and stay one.
     voidRecoveryTarget(this.#data);
     this.forbidWritableStart();
     return stopCleanly({ dataDirectory: this.#data, byCommand, deadlineMs });
@@ -248,8 +253,9 @@ class LocalServerControl implements ServerControl {
     const args = ['stop', '-D', this.#data, '-m', mode, '-w', '-t', `${Math.ceil(boundMs / 1000)}`, '-s'];
     const until = performance.now() + boundMs;
     let result = await this.#run(this.#options.stopCommand(), 'pg_ctl', args, boundMs + 5000);
-    // stop_command may not be allowed, and `systemctl stop` returns 0 and stops nothing when the server runs outside its unit, as one that
-    // the worker started before. Not when the time is up: by then somebody may have started the server again.
+    // Fall back to pg_ctl: stop_command may lack permission, and `systemctl stop` returns 0 without effect if
+    // the server runs outside its unit, as after a start by the worker. Do not fall back after the deadline,
+    // because somebody may have restarted the server by then.
     if (
       this.#options.stopCommand() !== '' &&
       performance.now() < until &&
@@ -314,7 +320,7 @@ class LocalServerControl implements ServerControl {
   async copy(source: string, mayEmpty: boolean): Promise<string> {
     const { old, trouble } = await copyFrom({
       ...this.#copyRequest(source, mayEmpty),
-      // The copy is on the history of its source, whatever the data before it were.
+      // The copy is on the source's history, even if the old data had diverged.
       finish: (folder) =>
         changeConfiguration(join(folder, 'postgresql.auto.conf'), { 'pg_keeper.diverged': null }),
     });

@@ -1,21 +1,21 @@
 /**
- * What systemd is told of the worker (sd_notify): ready, its state, that it is alive, reloading, stopping. Node cannot send to
- * unix datagram sockets, so each message goes through `systemd-notify`, one process at a time, some 3 ms of CPU each. Where
- * nothing asks for notifications nothing is done.
+ * Reports the worker's state to systemd (sd_notify): ready, status, watchdog, reloading and stopping. Node
+ * cannot send to Unix datagram sockets, so each message runs `systemd-notify`, one process at a time, at
+ * about 3 ms of CPU each. Does nothing without NOTIFY_SOCKET.
  */
 import { spawn } from 'node:child_process';
 
 /** systemd-notify waits up to 5 s until its message was read. */
 const messageBoundMs = 10_000;
-/** An election goes through several states within 200 ms; none of them is worth a process then. */
+/** An election passes through several states within 200 ms, and none of them is worth a process. */
 const statusPauseMs = 1000;
 
 export class ServiceManager {
-  /** How long systemd waits for a sign of life; null = not asked for. */
+  /** systemd's watchdog timeout. Null if the watchdog is off. */
   readonly watchdogMs: number | null;
   readonly #socket: string | null;
   readonly #log: (message: string) => void;
-  /** Assignments, a message each. */
+  /** The waiting messages, each a list of assignments. */
   readonly #queue: string[][] = [];
   #sending = false;
   #missing = false;
@@ -27,8 +27,8 @@ export class ServiceManager {
   #idle: (() => void) | null = null;
 
   /**
-   * Takes the variables out of `environment`: a server or command that this process starts would speak for the unit. A
-   * postmaster built with systemd says STOPPING=1 when it stops.
+   * Removes systemd's variables from `environment`, or child processes would send notifications for this
+   * unit. For example, a postmaster built with systemd support sends STOPPING=1 when it stops.
    */
   constructor(environment: NodeJS.ProcessEnv, log: (message: string) => void) {
     const { NOTIFY_SOCKET: socket, WATCHDOG_USEC: usec, WATCHDOG_PID: pid } = environment;
@@ -47,7 +47,7 @@ export class ServiceManager {
     this.#say(['READY=1', ...this.#statusLine()]);
   }
 
-  /** One line for `systemctl status`; of a quick succession only the last. */
+  /** Sets the line for `systemctl status`. Of several quick changes, only the last is sent. */
   status(text: string): void {
     this.#status = text;
     if (!this.#ready || this.#statusTimer !== null || this.#socket === null) return;
@@ -58,7 +58,7 @@ export class ServiceManager {
     this.#statusTimer.unref();
   }
 
-  /** Twice in the time that systemd waits, as long as `isAlive`; the returned function ends it. */
+  /** Pings the watchdog twice per timeout while `isAlive` is true. The returned function stops that. */
   watch(isAlive: () => boolean): () => void {
     if (this.watchdogMs === null) return () => undefined;
     const timer = setInterval(() => {
@@ -67,7 +67,7 @@ export class ServiceManager {
     return () => clearInterval(timer);
   }
 
-  /** CLOCK_MONOTONIC, as Type=notify-reload wants it. */
+  /** Sends the CLOCK_MONOTONIC time, as Type=notify-reload requires. */
   reloading(): void {
     this.#say(['RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`]);
   }
@@ -76,7 +76,7 @@ export class ServiceManager {
     this.#say(['READY=1']);
   }
 
-  /** Resolves when everything was said. */
+  /** Resolves when all messages have been sent. */
   async stopping(): Promise<void> {
     if (this.#statusTimer !== null) clearTimeout(this.#statusTimer);
     this.#say(['STOPPING=1']);
@@ -93,7 +93,7 @@ export class ServiceManager {
 
   #say(assignments: readonly string[]): void {
     if (this.#socket === null || this.#missing || assignments.length === 0) return;
-    // While one is on its way the next ones wait; a sign of life that waits already is enough.
+    // Messages are sent one at a time. A duplicate of a queued message, such as a watchdog ping, is dropped.
     const isWaiting = this.#queue.some((one) => one.join() === assignments.join());
     if (!isWaiting) this.#queue.push([...assignments]);
     if (!this.#sending) this.#sendNext();
@@ -109,7 +109,9 @@ export class ServiceManager {
     });
   }
 
-  /** Told once. Without the program the worker runs as it would without systemd; anything else may pass. */
+  /**
+   * Logs only the first failure. Stops sending if systemd-notify is missing; other failures may be transient.
+   */
   #fail({ why, isMissing }: Failure): void {
     if (!this.#failed) this.#log(`systemd cannot be told of this worker: ${why}`);
     this.#failed = true;
@@ -123,7 +125,7 @@ interface Failure {
   readonly isMissing: boolean;
 }
 
-/** Never rejects; null when systemd has it. */
+/** Never rejects. Resolves with null when systemd has received the message. */
 function notify(socket: string, assignments: readonly string[]): Promise<Failure | null> {
   return new Promise((resolve) => {
     const failed = (error: unknown) => {

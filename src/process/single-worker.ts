@@ -1,13 +1,14 @@
 /**
- * One worker per data directory. Two would fight for the same votes and start and stop the same server. On Linux the mark is
- * an abstract socket, which the kernel takes back however the process ends; elsewhere nothing is kept.
+ * Allows one worker per data directory. Two would compete for the same votes, and start and stop the same
+ * server. On Linux the lock is an abstract socket, which the kernel releases however the process ends. Other
+ * systems have no lock.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 
-/** Also of a directory that is still to be made. */
+/** The real path, also for a directory that does not exist yet. */
 function placeOf(dataDirectory: string): string {
   if (existsSync(dataDirectory)) return realpathSync(dataDirectory);
   return join(realpathSync(dirname(dataDirectory)), basename(dataDirectory));
@@ -18,7 +19,7 @@ function markOf(dataDirectory: string): string {
   return `\0pgkeeper-worker-${key}`;
 }
 
-/** Asks without claiming: a worker that starts at the same moment must not find the mark taken. False where nothing is kept. */
+/** Tests the lock without taking it, so that a worker starting now is not refused. False except on Linux. */
 export function workerRuns(dataDirectory: string): Promise<boolean> {
   if (process.platform !== 'linux') return Promise.resolve(false);
   return new Promise((resolve) => {

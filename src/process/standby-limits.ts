@@ -24,8 +24,8 @@ export const standbyLimits = limits.map(([name]) => name);
 const firstOffset = 180;
 
 /**
- * Raises each limit that is below the master's value. Replay stores those values in pg_control before it checks them.
- * Returns what to log; null = nothing was changed.
+ * Raises each limit that is below the master's value. Replay stores the master's values in pg_control before
+ * it checks them. Returns what to log, or null if nothing was changed.
  */
 export function raiseLimits(dataDirectory: string): Note | null {
   const setting = configuredSettings(dataDirectory);

@@ -1,4 +1,4 @@
-/** What the worker must see to before it starts a server: that it follows for good, and has the environment that its own unit would give it. */
+/** Prepares a server start: clears recovery targets, corrects paths, and reads the server's environment. */
 import { dirname, join } from 'node:path';
 import { changeConfiguration, replaceFile } from './configuration-change.js';
 import { lastValue } from './configuration-file.js';
@@ -8,8 +8,9 @@ import { textOf } from './text-of.js';
 const targets = ['', '_lsn', '_name', '_time', '_xid'].map((end) => `recovery_target${end}`);
 
 /**
- * Changes of postgresql.auto.conf that void the target of an earlier restore (pgBackRest and others leave it there). It means nothing until
- * there is a standby.signal: then the server would stop at that point, perhaps promote itself, or not follow the next master.
+ * The changes to postgresql.auto.conf that clear the recovery target of an earlier restore, which pgBackRest
+ * and other tools leave there. The target has no effect until standby.signal exists. Then the server would
+ * stop at it, perhaps promote itself, or not follow the next master.
  */
 export function withoutRecoveryTarget(dataDirectory: string): Readonly<Record<string, string>> {
   const directory = readDataDirectory(dataDirectory);
@@ -29,7 +30,9 @@ export function voidRecoveryTarget(dataDirectory: string): void {
     changeConfiguration(join(dataDirectory, 'postgresql.auto.conf'), changes);
 }
 
-/** Data that were moved or copied here must not start the server that they came from. Throws where only its people can correct that. */
+/**
+ * Keeps moved or copied data from starting the server at their old path. Throws if an operator must fix it.
+ */
 export function keepToThisData(dataDirectory: string): void {
   const options = correctedOptions(dataDirectory);
   if (options !== null) replaceFile(join(dataDirectory, 'postmaster.opts'), options);
@@ -42,7 +45,7 @@ export function keepToThisData(dataDirectory: string): void {
 
 const variable = /^\s*(\w+)\s*=\s*(?:'((?:[^']|'')*)'|([^\s#]+))/;
 
-/** Debian's file beside postgresql.conf, which pg_ctlcluster reads: archive_command may have its credentials from there. */
+/** Reads Debian's `environment` file, as pg_ctlcluster does. It may hold archive_command's credentials. */
 export function serverEnvironment(dataDirectory: string): Readonly<Record<string, string>> {
   const directory = readDataDirectory(dataDirectory);
   if (typeof directory === 'string') return {};

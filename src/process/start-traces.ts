@@ -1,4 +1,6 @@
-/** What a server leaves behind that did not start, or was killed: its last words, and lock files in the way of the next start. */
+/**
+ * Handles what a failed start or a killed server leaves behind: log messages, lock files and history files.
+ */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { bytesAt } from './bytes-at.js';
@@ -9,7 +11,7 @@ import { textOf } from './text-of.js';
 
 const mostBytes = 100_000;
 
-/** The server's logs from now on: pg_ctl's, and the one that the server's own collector writes. Another one is the operator's to read. */
+/** Reads what the server logs from now on, in pg_ctl's file and the collector's. Other logs are not read. */
 export class ServerLog {
   readonly #dataDirectory: string;
   readonly #logFile: string;
@@ -29,7 +31,9 @@ export class ServerLog {
     return [...new Set([fallbackLogFile(this.#dataDirectory), this.#logFile, ...others])];
   }
 
-  /** Why it did not start, as far as it said so; begins with a separator. */
+  /**
+   * The log lines that show why the server did not start, with a leading separator. Empty if there are none.
+   */
   complaints(): string {
     const lines = this.#logs().flatMap((path) => this.#newLines(path));
     const severe = lines.filter((line) => /FATAL|PANIC|ERROR|DETAIL|HINT(?!.*Future log output)/.test(line));
@@ -59,8 +63,8 @@ function sizeOf(path: string): number {
 }
 
 /**
- * The lock files of a server that is dead for certain. Its postmaster may still be a zombie, or its number belong to
- * another program by now: either would stop the next start.
+ * Removes the lock files of a server that is known to be dead. Its postmaster may still be a zombie, or its
+ * pid may have been reused, and either would block the next start.
  */
 export function removeStaleLocks(dataDirectory: string): void {
   const pidFile = join(dataDirectory, 'postmaster.pid');
@@ -75,9 +79,12 @@ export function removeStaleLocks(dataDirectory: string): void {
 }
 
 /**
- * A standby that has more of its timeline than the master branched off from has got that master's history file. PostgreSQL does not start on
- * such data ("requested timeline 2 does not contain minimum recovery point"): the latest timeline there is may only be its own. Null = there
- * is no such file; else what ends the attempt without them. The file comes anew from whoever this server follows.
+ * Sets aside the history files of timelines that forked before this standby's position. A standby that is
+ * past the fork still fetches the master's history file, and then PostgreSQL refuses to start ("requested
+ * timeline 2 does not contain minimum recovery point").
+ *
+ * Returns null if there is no such file. Otherwise returns a function to call after the next attempt, which
+ * deletes the files or puts them back. The server fetches them again from the node that it follows.
  */
 export function setLaterTimelinesAside(dataDirectory: string): ((started: boolean) => void) | null {
   const others = timelinesOfOthers(dataDirectory);
@@ -90,7 +97,10 @@ export function setLaterTimelinesAside(dataDirectory: string): ((started: boolea
   };
 }
 
-/** A later timeline that these data lie on stays, whatever else kept the server from starting: without it what came on it is not replayed. */
+/**
+ * Leaves out a later timeline whose history contains these data, whatever made the start fail. Without its
+ * history file, the WAL on that timeline would not be replayed.
+ */
 function timelinesOfOthers(dataDirectory: string): readonly string[] {
   const folder = join(dataDirectory, 'pg_wal');
   try {
@@ -105,12 +115,12 @@ function timelinesOfOthers(dataDirectory: string): readonly string[] {
         return needed.some((one) => timelineOf(one.end, past, later) !== one.timeline);
       });
   } catch {
-    // No whole data: that is what the failure of the start tells.
+    // The data are incomplete, which the error of the failed start already reports.
     return [];
   }
 }
 
-/** Whose record ends at `end`, in the history of `timeline`. */
+/** The timeline of the record that ends at `end`, in the history of `timeline`. */
 function timelineOf(end: bigint, past: readonly PastTimeline[], timeline: number): number {
   return past.find((one) => end <= one.end)?.timeline ?? timeline;
 }

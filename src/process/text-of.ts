@@ -1,7 +1,7 @@
-/** Files that may be missing or unreadable. */
+/** Reads files that may be missing or unreadable. */
 import { readFileSync } from 'node:fs';
 
-/** Empty where it cannot be read. */
+/** Returns '' if the file cannot be read. */
 export function textOf(path: string): string {
   try {
     return readFileSync(path, 'utf8');

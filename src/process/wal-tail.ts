@@ -1,8 +1,9 @@
 /**
- * What lies between what a standby has replayed and what it has received, read in its own WAL files: records, or the
- * beginning of one record whose rest never came. A master sends whole pages while it writes much, so a standby of a dead
- * master ends within a record as a rule, and waits for ever to replay it. Where a page of WAL begins with its header, and
- * a record with its length, is the same in 14 to 18.
+ * Reads a standby's WAL between its replayed and received positions. That range holds either whole records,
+ * or the start of one record whose rest never arrived.
+ *
+ * A busy master sends whole pages, so the WAL of a dead master's standby usually ends within a record. The
+ * standby then waits forever to replay it. The page and record headers read here are the same in 14 to 18.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +12,7 @@ import { bytesAt } from './bytes-at.js';
 import { hex8 } from './copy/timelines.js';
 
 const pageBytes = 8192n;
-/** At the beginning of each page, and of each file. */
+/** The header sizes of a page, and of the first page of a segment. */
 const shortHeaderBytes = 24n;
 const longHeaderBytes = 40n;
 /** The header of a record, and XLogRecordMaxSize. */
@@ -22,20 +23,20 @@ export interface Tail {
   readonly timeline: number;
   /** End of the last record replayed. */
   readonly replayed: Lsn;
-  /** As far as WAL is on the disk. */
+  /** The end of the WAL on disk. */
   readonly received: Lsn;
 }
 
 export class WalTail {
   readonly #dataDirectory: string;
-  /** The same for as long as there is the cluster, copies included; an election asks every few ms. */
+  /** The segment size. It is cached because it never changes, and an election asks every few milliseconds. */
   #fileBytes: bigint | null = null;
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = dataDirectory;
   }
 
-  /** True when not one whole record is left to replay. False also where the files do not tell. */
+  /** True if no whole record is left to replay. False if the files do not show that. */
   endsWithinRecord({ timeline, replayed, received }: Tail): boolean {
     try {
       this.#fileBytes ??= segmentBytes(this.#dataDirectory);
@@ -50,7 +51,7 @@ export class WalTail {
       const { end, page, left } = extentOf(begin, BigInt(length), received, fileBytes);
       return end > received && (page === null || goesOn(read(page, Number(shortHeaderBytes)), left));
     } catch {
-      // Removed or replaced while it was looked at.
+      // The file was removed or replaced during the read.
       return false;
     }
   }
@@ -69,12 +70,12 @@ function headerBytes(at: bigint, fileBytes: bigint): bigint {
 
 interface Extent {
   readonly end: bigint;
-  /** The last page on which it goes on and whose header has come, null = none, and how many bytes of the record are left there. */
+  /** The last continuation page whose header has arrived, or null. `left` is the record's remainder there. */
   readonly page: bigint | null;
   readonly left: bigint;
 }
 
-/** A record goes on behind the header of the next page. */
+/** Finds where a record ends, allowing for the header of each page on which it continues. */
 function extentOf(begin: bigint, length: bigint, received: bigint, fileBytes: bigint): Extent {
   let at = begin;
   let left = length;
@@ -89,21 +90,24 @@ function extentOf(begin: bigint, length: bigint, received: bigint, fileBytes: bi
   }
 }
 
-/** In the header of a page: the record of the page before goes on here, so many bytes of it. */
+/** Page header fields that say whether a record continues on this page, and how many of its bytes remain. */
 const flagsAt = 2;
 const goesOnFlag = 1;
 const leftAt = 16;
 
 /**
- * A server that crashed within a record and recovered writes other ones over the rest, from the next page on: then there is more to
- * replay than the beginning of that one.
+ * Does this page continue the record? A server that crashed within a record overwrites its rest with new
+ * records, from the next page on. Then there is more to replay.
  */
 function goesOn(header: Buffer | null, left: bigint): boolean {
   if (header === null) return false;
   return (header.readUInt16LE(flagsAt) & goesOnFlag) !== 0 && BigInt(header.readUInt32LE(leftAt)) === left;
 }
 
-/** In the file of the newest timeline that has that place; its older part is a copy of the timeline before. Null = no such file. */
+/**
+ * Reads from the newest timeline that has this segment, whose older part is a copy of the previous timeline.
+ * Null if there is no such file.
+ */
 function walAt(
   dataDirectory: string,
   timeline: number,

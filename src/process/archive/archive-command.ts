@@ -10,7 +10,7 @@ export interface ArchiveSettings {
   readonly library: string;
 }
 
-/** For a server that is stopped. */
+/** Reads the archive settings of a stopped server from its files. */
 export function configuredArchive(dataDirectory: string): ArchiveSettings {
   const setting = configuredSettings(dataDirectory);
   const mode = (setting('archive_mode') ?? 'off').toLowerCase();
@@ -21,7 +21,7 @@ export function configuredArchive(dataDirectory: string): ArchiveSettings {
   };
 }
 
-/** The command may take its credentials from there. Empty if the server does not run. */
+/** The postmaster's environment, which may hold the command's credentials. Empty if the server is down. */
 export async function postmasterEnvironment(
   dataDirectory: string,
 ): Promise<Readonly<Record<string, string>>> {

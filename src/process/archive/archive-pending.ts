@@ -28,25 +28,25 @@ export interface ArchiveRequest {
   readonly dataDirectory: string;
   readonly settings: ArchiveSettings;
   readonly environment: Readonly<Record<string, string>>;
-  /** The timelines that the master has left, each with the end of what this node shares of it. */
+  /** The master's past timelines, each with the position up to which this node shares it. */
   readonly shared: readonly PastTimeline[];
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
   readonly isRunning: boolean;
-  /** The server's archiver runs, and sees to the files that are .ready. */
+  /** The server's archiver is running and handles the .ready files. */
   readonly hasArchiver: boolean;
-  /** For one run of archive_command. */
+  /** The limit for one run of archive_command. */
   readonly deadlineMs: number;
-  /** For the copies of files that could not be archived. */
+  /** The space allowed for copies of files that could not be archived. */
   readonly limitBytes: number;
   readonly signal?: AbortSignal;
   readonly onNote: (note: Note) => void;
 }
 
-/** A link in the data directory to the side folder, whose own path may need quotes that the command lacks. */
+/** A symlink in the data directory to the side folder, whose path may need quotes that the command lacks. */
 const linkName = 'pgkeeper.pending';
 const retryPauseMs = 1000;
-/** One failure may be a file that is in the archive already. */
+/** A single failure does not end the run: that file may be in the archive already. */
 const failuresInRow = 2;
 
 /** Returns how many files are left for a later try. */
@@ -122,7 +122,7 @@ async function archiveFiles(request: ArchiveRequest, files: readonly PendingFile
   }
 }
 
-/** Goes on for as long as the archive takes files. */
+/** Archives the files in order, and stops when the archive keeps failing. */
 async function tryEach(request: ArchiveRequest, files: readonly PendingFile[]): Promise<Outcome> {
   const { dataDirectory, settings, environment, deadlineMs, signal } = request;
   const options = { deadlineMs, environment, ...(signal === undefined ? {} : { signal }) };
@@ -153,7 +153,7 @@ async function pathOf(request: ArchiveRequest, { name, hasCopy }: PendingFile): 
   const folder = hasCopy ? await findSideFolder(request.dataDirectory, 'pending-wal') : null;
   const inWal = join('pg_wal', name);
   const isInWal = await isIntact(request, join(request.dataDirectory, inWal), name);
-  // Commands expect pg_wal. But a running server may recycle the file there at any time.
+  // Prefer pg_wal, which commands expect. A running server may recycle the file there at any time, though.
   if (isInWal && !request.isRunning) return inWal;
   if (folder !== null && (await isIntact(request, join(folder, name), name))) return join(linkName, name);
   return isInWal ? inWal : null;

@@ -1,4 +1,4 @@
-/** What is done for the WAL archive before a former master starts as a standby, and before it is rewound. */
+/** Protects and archives a former master's pending WAL before it starts as a standby or is rewound. */
 import type { Note } from '../../core/model/reasons.js';
 import { readControlFile } from '../control-file.js';
 import { hex8, ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
@@ -8,7 +8,7 @@ import { configuredArchive } from './archive-command.js';
 import { archivePending } from './archive-pending.js';
 import { forgetPending, holdPendingFiles, pendingFiles, restoreReadyFiles } from './pending-wal.js';
 
-/** The node is out of the cluster meanwhile. Its worker tries again later, with more patience. */
+/** Short, because the node is out of the cluster meanwhile. The worker retries later with a longer limit. */
 const commandBoundMs = 20_000;
 
 /** Never throws: a server must start even if this fails. */
@@ -16,7 +16,7 @@ export async function protectPendingWal(dataDirectory: string, limitBytes: numbe
   try {
     // With archive_mode = always a standby recycles nothing before it has archived it.
     if (configuredArchive(dataDirectory).mode !== 'on') return;
-    // Its segments have the names of the cluster's, and other contents.
+    // A diverged server's segments have the same names as the cluster's, but different contents.
     if (configuredSettings(dataDirectory)('pg_keeper.diverged') === 'on') return;
     await restoreReadyFiles(dataDirectory);
     await holdPendingFiles(dataDirectory, limitBytes);
@@ -28,7 +28,7 @@ export async function protectPendingWal(dataDirectory: string, limitBytes: numbe
 export interface BeforeRejoin {
   readonly dataDirectory: string;
   readonly source: string;
-  /** The last timeline of this server only has the number of one of the source. Its WAL is different. */
+  /** This server's last timeline has the same number as a timeline of the source, but different WAL. */
   readonly sameNumberTwice: boolean;
   readonly environment: Readonly<Record<string, string>>;
   readonly limitBytes: number;
@@ -42,7 +42,7 @@ export async function archiveUpToFork(request: BeforeRejoin): Promise<void> {
   if (settings.mode === 'off' || (await pendingFiles(dataDirectory)).length === 0) return;
   const { systemIdentifier, timeline, minRecovery } = readControlFile(dataDirectory);
   const own = ownHistory(dataDirectory, Math.max(timeline, minRecovery?.timeline ?? 0));
-  // First of all: after the copy nothing would tell these files from those of the master's history.
+  // Do this first: after the copy, these files could not be told from those of the master's history.
   if (request.sameNumberTwice)
     for (const { name } of await pendingFiles(dataDirectory))
       if (name.startsWith(hex8(own.timeline))) await forgetPending(dataDirectory, name);

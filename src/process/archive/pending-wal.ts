@@ -12,7 +12,7 @@ import { findSideFolder, giveToOwner, makeSideFolder } from '../copy/side-folder
 import { writtenSegments } from '../copy/wal-files.js';
 
 export interface PendingFile {
-  /** Of a segment or a timeline history file. */
+  /** The name of a segment or a timeline history file. */
   readonly name: string;
   /** Its status in pg_wal/archive_status. */
   readonly status: 'ready' | 'done' | null;
@@ -136,7 +136,7 @@ export async function markReported(dataDirectory: string, name: string): Promise
   await rm(join(folder, `${name}.ready`), { force: true });
 }
 
-/** pg_rewind brings the .ready files of its source along. The source archives those files itself. */
+/** pg_rewind also copies the source's .ready files. The source archives those segments itself. */
 export async function dropReadyFilesOfSource(dataDirectory: string): Promise<void> {
   for (const name of namesWith('.ready', await entriesOf(statusFolderOf(dataDirectory))))
     await markArchived(dataDirectory, name);

@@ -12,7 +12,7 @@ import { ownHistory, partingOf, sourceHistory } from './timelines.js';
 import { writtenSegments } from './wal-files.js';
 import { walContents } from './wal-records.js';
 
-/** False also where it cannot be told. Two promotions with one timeline number are not told apart. */
+/** Also false if it cannot be determined. Does not distinguish two promotions with one timeline number. */
 export async function isAncestorOf(dataDirectory: string, source: string): Promise<boolean> {
   try {
     const { state, systemIdentifier, timeline, checkpoint, minRecovery } = readControlFile(dataDirectory);

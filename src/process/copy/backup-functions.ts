@@ -1,6 +1,7 @@
 /**
- * A base copy with nothing but SQL: pg_backup_start, every file read through pg_read_binary_file, pg_backup_stop, and
- * the WAL written meanwhile. For installations without pg_basebackup. It can copy no tablespaces.
+ * Takes a base backup with SQL alone, for hosts without pg_basebackup. It calls pg_backup_start, reads every
+ * file with pg_read_binary_file, calls pg_backup_stop, and fetches the WAL written meanwhile. It cannot copy
+ * tablespaces.
  */
 import { chownSync, closeSync, fsyncSync, ftruncateSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -13,7 +14,7 @@ import { makeFolder } from './kept-files.js';
 const chunkBytes = 8 * 1024 * 1024;
 const connectBoundMs = 10_000;
 
-/** Left out by pg_basebackup too: made anew at start, or meaningful on the source alone. */
+/** pg_basebackup skips these too: they are recreated at start, or matter only on the source. */
 const skippedContents: ReadonlySet<string> = new Set([
   'pg_wal',
   'pg_replslot',
@@ -39,7 +40,7 @@ export async function copyThroughFunctions(
   const abort = () => discardClient(client);
   options.signal?.addEventListener('abort', abort);
   try {
-    // The backup lives as long as this session, which is silent while a part is written to a slow disk.
+    // The backup ends with this session, which is idle while a chunk is written to a slow disk.
     await client.query(`set idle_session_timeout = 0; set statement_timeout = 0`);
     const names = await functionNames(client, options.checkpoint !== 'spread');
     // A temporary slot keeps the WAL of the copy until this session ends.
@@ -69,7 +70,7 @@ export async function copyThroughFunctions(
   }
 }
 
-/** Asked before anything is taken away for the copy. */
+/** Throws if the source has tablespaces. Call this before anything is removed for the copy. */
 export async function refuseTablespaces(client: pg.Client): Promise<void> {
   const { rows } = await client.query<{ spaces: string }>(
     `select string_agg(spcname, ', ') as spaces from pg_tablespace where spcname not in ('pg_default', 'pg_global')`,
@@ -80,7 +81,7 @@ export async function refuseTablespaces(client: pg.Client): Promise<void> {
     );
 }
 
-/** Renamed in version 15. */
+/** The backup functions were renamed in version 15. */
 async function functionNames(
   client: pg.Client,
   fast: boolean,
@@ -95,11 +96,11 @@ async function functionNames(
 
 interface Copier {
   readonly client: pg.Client;
-  /** Told of every part that was copied. */
+  /** Called for every chunk that was copied. */
   readonly took: (bytes: number) => void;
 }
 
-/** Of all databases; null where the role may not see it. */
+/** The size of all databases. Null if the role may not see it. */
 async function sizeOf(client: pg.Client): Promise<number | null> {
   try {
     const { rows } = await client.query<{ bytes: string }>(
@@ -132,7 +133,7 @@ async function copyFolder(copier: Copier, from: string, to: string): Promise<voi
   if (from === '.') makeFolder(join(to, 'pg_wal', 'archive_status'));
 }
 
-/** A file that goes away meanwhile was dropped; the WAL of the copy knows. */
+/** A file that disappears during the copy was dropped, and WAL replay handles that. */
 async function copyFile({ client, took }: Copier, from: string, to: string): Promise<void> {
   const file = openSync(to, 'w', 0o600);
   try {
@@ -140,7 +141,7 @@ async function copyFile({ client, took }: Copier, from: string, to: string): Pro
     if (process.getuid?.() === 0) chownSync(to, owner.uid, owner.gid);
     let offset = 0;
     for (;;) {
-      // As text: the driver reads every value as a string, a binary one too.
+      // Encoded as text, because the driver reads even binary values as strings.
       const { rows } = await client.query<{ part: string | null }>(
         `select encode(pg_read_binary_file($1, $2, $3, true), 'base64') as part`,
         [from, offset, chunkBytes],
@@ -159,7 +160,7 @@ async function copyFile({ client, took }: Copier, from: string, to: string): Pro
   }
 }
 
-/** Every segment from the start of the backup to the one being written now, of the present timeline. */
+/** Copies the current timeline's segments from the start of the backup on, and all history files. */
 async function copyWal(copier: Copier, start: string, folder: string): Promise<void> {
   const { rows } = await copier.client.query<{ name: string }>(
     `select name from pg_ls_waldir() where (name ~ '^[0-9A-F]{24}$' and name between pg_walfile_name($1::pg_lsn) and pg_walfile_name(pg_current_wal_lsn()))

@@ -1,10 +1,12 @@
 /**
- * A fresh copy of a server in place of the own data. The copy is made beside the data directory and takes its place
- * only when it is whole; where that is impossible (a mount point, no right on the parent, tablespaces, WAL in another
- * place) it is made in a folder inside, after everything but the configuration was removed.
+ * Replaces the local data by a fresh copy of another server. The copy is made beside the data directory and
+ * swapped in only when it is complete.
+ *
+ * That is impossible with a mount point, an unwritable parent, tablespaces, or WAL on another path. Then
+ * everything but the configuration is removed first, and the copy is made in a folder inside.
  */
 import { accessSync, constants, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
-// Terabytes are removed without keeping the worker from its other work.
+// Asynchronous, so that removing terabytes does not block the worker.
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { targetOf } from '../../postgres/connect.js';
@@ -51,26 +53,26 @@ import { unlockFiles } from './unlock-files.js';
 export interface CopyRequest extends FillOptions {
   /** Replaced by the copy. May be missing or empty. */
   readonly dataDirectory: string;
-  /** The configuration and the logs of what is replaced stay. */
+  /** Keeps the configuration and the logs of the old data directory. */
   readonly keepConfiguration?: boolean;
-  /** Further changes to a copy that is whole, before it takes its place. */
+  /** Makes further changes to the complete copy, before it is swapped in. */
   readonly finish?: (folder: string) => void;
-  /** What is replaced is left beside the new data, if it can be. */
+  /** Keeps the old data beside the new data, if possible. */
   readonly keepOld?: boolean;
-  /** Whether the old data may go before the copy is there, where it cannot be made beside them. Default: yes. */
+  /** May the old data be removed first, if the copy cannot be made beside them? Default: yes. */
   readonly mayEmpty?: boolean;
 }
 
 export interface CopyOutcome {
   readonly how: string;
-  /** Where the old data are; null = gone, or there were none. */
+  /** Where the old data are. Null if they were removed, or if there were none. */
   readonly old: string | null;
-  /** Why they are still there though nobody asked to keep them. */
+  /** Why the old data could not be removed. */
   readonly trouble?: string;
 }
 
 export const insideCopy = 'pgkeeper-copy';
-/** Until a copy inside is whole; the links tell a run that begins again where tablespaces are to be emptied. */
+/** Kept until a copy inside is complete. The links in pg_tblspc tell a retry which tablespaces to empty. */
 const spared: readonly string[] = ['PG_VERSION', 'pg_tblspc', 'pgkeeper.unfinished'];
 
 interface Preparation {
@@ -79,8 +81,8 @@ interface Preparation {
 }
 
 /**
- * Throws why there can be no copy, while the server may still run and all of its data are there. What earlier copies have left goes:
- * it takes the room, and would be in the way.
+ * Throws if no copy can be made, while the server may still be running and its data are intact. Removes the
+ * leftovers of earlier copies, which take up space and would be in the way.
  */
 export async function prepareCopy(request: CopyRequest): Promise<Preparation> {
   const { dataDirectory, tablespaces = [] } = request;
@@ -90,11 +92,11 @@ export async function prepareCopy(request: CopyRequest): Promise<Preparation> {
   for (const folder of [beside, join(dataDirectory, insideCopy)]) endOrphans(folder);
   finishSwap(dataDirectory);
   refuseMountsInside(dataDirectory);
-  // Half rewound or half copied data are worth nothing, and may make room.
+  // Half rewound or half copied data are useless, and may be removed to make room.
   const isWorthless = readUnfinished(dataDirectory) !== null;
   if (canReplace(dataDirectory)) {
     await rm(beside, { recursive: true, force: true });
-    // Where there is nothing else the old data may be all there is, until the copy is whole.
+    // If the data directory is empty, the old folder may hold the only data. Keep it until the copy is done.
     if (existsSync(join(dataDirectory, 'PG_VERSION'))) await clearOld(request, old);
     const lack = lackOfRoom(dataDirectory, source.bytes);
     if (lack === null) return { where: 'beside', tablespaces };
@@ -108,11 +110,13 @@ export async function prepareCopy(request: CopyRequest): Promise<Preparation> {
   return { where: 'inside', tablespaces: mappings };
 }
 
-/** The server must be stopped. On failure the old data directory is as it was, unless the copy had to be made inside. */
+/**
+ * The server must be stopped. A failure leaves the old data intact, unless the copy had to be made inside.
+ */
 export async function copyFrom(request: CopyRequest): Promise<CopyOutcome> {
   const { dataDirectory } = request;
   const { where, tablespaces } = await prepareCopy(request);
-  // While the old data still say which ones are theirs.
+  // Do this while the old postmaster.pid still shows which lock files are this server's.
   removeStaleLocks(dataDirectory);
   const copy = where === 'beside' ? copyBeside : copyInside;
   if (request.keepConfiguration === false || !existsSync(dataDirectory))
@@ -157,30 +161,30 @@ async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
     await rm(old, { recursive: true, force: true });
     return { how, old: null };
   } catch (error) {
-    // The copy is in its place: the next one tries again to remove them.
+    // The copy is in place. The next copy tries again to remove the old data.
     return { how, old, trouble: messageOf(error) };
   }
 }
 
-/** What a run that was killed has left there may be the data that it was to keep. */
+/** Clears the old folder left by a killed run. With `keepOld` it is renamed: it may hold the data to keep. */
 async function clearOld({ dataDirectory, keepOld }: CopyRequest, old: string): Promise<void> {
   if (keepOld === true && existsSync(old)) putAway(dataDirectory, old);
   else await rm(old, { recursive: true, force: true });
 }
 
-/** Under a name that no later copy uses. */
+/** Renames the old data to a name that no later copy uses. */
 function putAway(dataDirectory: string, old: string): string {
   const kept = besideOf(dataDirectory, `old-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
   renameSync(old, kept);
   return kept;
 }
 
-/** A run that breaks off leaves the mark, and the configuration by which a worker starts and copies again. */
+/** An interrupted run leaves the marker file and the configuration, so a worker can start and copy again. */
 async function copyInside(request: CopyRequest, own: OwnFiles): Promise<CopyOutcome> {
   const { dataDirectory, source } = request;
   const inside = join(dataDirectory, insideCopy);
   const walDirectory = walPlaceOf(dataDirectory);
-  // The link to the WAL stays the one it is.
+  // An existing pg_wal symlink is kept.
   const links = walDirectory === null ? [] : ['pg_wal'];
   await tryStreaming(request);
   const { host, port } = targetOf(source);
@@ -196,7 +200,7 @@ async function copyInside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
   const how = await fillCopy({ ...request, ...(walDirectory === null ? {} : { walDirectory }) }, inside);
   await finish(request, inside, own);
   const names = readdirSync(inside).filter((name) => !links.includes(name));
-  // One after the other: the configuration is there at every moment.
+  // Move one entry at a time, so that the configuration stays in place throughout.
   for (const name of names) {
     await rm(join(dataDirectory, name), { recursive: true, force: true });
     renameSync(join(inside, name), join(dataDirectory, name));
@@ -219,8 +223,9 @@ async function finish(request: CopyRequest, folder: string, { kept, logs }: OwnF
 }
 
 /**
- * A mount point cannot be renamed, a link would be lost, the parent may belong to somebody else; tablespaces and WAL elsewhere are in
- * the way of new ones.
+ * Can a copy be swapped in by renaming? A mount point cannot be renamed, a symlink would be lost, and the
+ * parent may belong to another user. Tablespaces and WAL on other paths occupy the folders that the copy
+ * needs.
  */
 export function canReplace(dataDirectory: string): boolean {
   const parent = dirname(resolve(dataDirectory));
@@ -234,7 +239,7 @@ export function canReplace(dataDirectory: string): boolean {
   }
 }
 
-/** Places of tablespaces that have nothing in them but what this copy puts there. */
+/** The tablespace folders that are empty or missing now, and so will hold only what this copy writes. */
 function emptySpaces({ tablespaces }: CopyRequest): readonly string[] {
   return (tablespaces ?? [])
     .map((mapping) => mapping.slice(mapping.indexOf('=/') + 1))
@@ -244,7 +249,7 @@ function emptySpaces({ tablespaces }: CopyRequest): readonly string[] {
 /** `spared`: paths relative to the folder. */
 async function emptyFolder(folder: string, spared: ReadonlySet<string>): Promise<void> {
   for (const entry of existsSync(folder) ? readdirSync(folder) : []) {
-    // Made by the file system itself, not by the server.
+    // lost+found belongs to the file system, not to the server.
     if (entry === 'lost+found' || spared.has(entry)) continue;
     const within = [...spared].filter((path) => path.startsWith(`${entry}/`));
     if (within.length === 0) await rm(join(folder, entry), { recursive: true, force: true });

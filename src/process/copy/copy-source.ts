@@ -1,4 +1,4 @@
-/** What the server that is to be copied says before anything is taken away for it. */
+/** Checks the source of a copy before any local data are removed. */
 import { randomBytes } from 'node:crypto';
 import type pg from 'pg';
 import { withClient } from '../../postgres/connect.js';
@@ -10,15 +10,15 @@ import type { Tablespaces } from './outside-places.js';
 
 export interface CopySource {
   readonly tablespaces: Tablespaces;
-  /** Of what goes into the data directory, WAL left out; null where the role may not see it. */
+  /** The size of what goes into the data directory, without WAL. Null if the role may not see it. */
   readonly bytes: number | null;
 }
 
 const connectBoundMs = 10_000;
 
 /**
- * Clients whose commits wait for a standby may have taken every connection, and only the copy lets them go on: then the question goes the way
- * of the copy itself.
+ * Falls back to a replication connection, like the copy's, if the source has no free connection. Clients
+ * whose commits wait for a standby may have taken them all, and only the copy can unblock those clients.
  */
 async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T>): Promise<T> {
   const options = { applicationName: 'pgkeeper copy', connectTimeoutMs: connectBoundMs };
@@ -30,7 +30,7 @@ async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T
   }
 }
 
-/** Throws where it does not even answer, or cannot be copied by this role with the programs that are here. */
+/** Throws if the source does not answer, or cannot be copied with this role and the installed programs. */
 export async function askSource({ source, binDirectory }: FillOptions): Promise<CopySource> {
   return withRoom(source, async (client) => {
     const { rows } = await client.query<{ may: boolean }>(
@@ -47,8 +47,8 @@ export async function askSource({ source, binDirectory }: FillOptions): Promise<
 }
 
 /**
- * What an ordinary connection does not show: pg_hba.conf has rules of its own for copies, and they take two senders and a slot. To be tried
- * before data are removed for the copy.
+ * Tests what an ordinary connection cannot: pg_hba.conf has separate rules for replication, and a copy needs
+ * two walsenders and a slot. Call this before data are removed for the copy.
  */
 export async function tryStreaming({ source, binDirectory, slot }: FillOptions): Promise<void> {
   if (!hasBaseBackup(binDirectory)) return;
@@ -66,7 +66,7 @@ export async function tryStreaming({ source, binDirectory, slot }: FillOptions):
   );
 }
 
-/** Of what a copy puts into the data directory, WAL left out; null where this role may not see it. */
+/** The size of what a copy puts into the data directory, without WAL. Null if this role may not see it. */
 export async function sizeOf(client: pg.Client): Promise<number | null> {
   try {
     const { rows } = await client.query<{ bytes: string | null }>(

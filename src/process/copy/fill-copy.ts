@@ -1,6 +1,6 @@
 /**
- * Fills an empty folder with a base copy of a running server: pg_basebackup where there is one, else PostgreSQL's backup
- * functions (backup-functions.ts). Ends by itself when the source falls silent.
+ * Fills an empty folder with a base backup of a running server. Uses pg_basebackup if it is installed, and
+ * otherwise the backup functions (backup-functions.ts). Gives up when the source stops answering.
  */
 
 import { existsSync, symlinkSync } from 'node:fs';
@@ -15,7 +15,7 @@ export function hasBaseBackup(binDirectory: string): boolean {
   return existsSync(join(binDirectory, 'pg_basebackup'));
 }
 
-/** Resolves with how it was done. */
+/** Resolves with the name of the method used. */
 export function fillCopy(options: FillOptions, folder: string): Promise<string> {
   const work = (signal: AbortSignal) => fill({ ...options, signal }, folder);
   return whileAnswering(options.source, work, options.signal, options.silentMs);

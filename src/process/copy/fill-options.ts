@@ -1,4 +1,4 @@
-/** What a copy of a server into an empty folder needs to know, by whatever programs it is made. */
+/** The options for copying a server into an empty folder, common to both methods. */
 export interface CopyProgress {
   readonly doneBytes: number;
   /** An estimate; null while unknown. */
@@ -11,7 +11,7 @@ export interface FillOptions {
   readonly checkpoint?: 'fast' | 'spread';
   /** As pg_basebackup's --max-rate takes it. */
   readonly rateLimit?: string;
-  /** One that is there: holds the WAL from the copy's begin until the standby streams by it. */
+  /** An existing slot. It retains WAL from the start of the copy until the standby streams through it. */
   readonly slot?: string;
   /** OLD=NEW */
   readonly tablespaces?: readonly string[];
@@ -19,6 +19,6 @@ export interface FillOptions {
   readonly walDirectory?: string;
   readonly onProgress?: (progress: CopyProgress) => void;
   readonly signal?: AbortSignal;
-  /** A source that answers nobody for so long ends the copy. */
+  /** The copy is aborted when the source has not answered for this long. */
   readonly silentMs?: number;
 }

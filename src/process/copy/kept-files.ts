@@ -1,6 +1,6 @@
 /**
- * A server's own configuration inside its data directory: kept when its data are replaced by another server's
- * (pg_rewind and a base copy bring the other's port, name and addresses along).
+ * Preserves the configuration files in a data directory through a rewind or a copy. pg_rewind and a base
+ * backup would replace them by the source's, with its port, name and addresses.
  */
 import {
   chownSync,
@@ -28,18 +28,19 @@ import { besideOf, endOrphanedRewind, finishSwap, mayLieBeside, readUnfinished }
 
 const endBoundMs = 10_000;
 
-/** What a link leads to stays where it is. */
+/** For a symlink only the link is saved. Its target is left alone. */
 type KeptFile = Buffer | { readonly linkTo: string };
 
 export type KeptFiles = ReadonlyMap<string, KeptFile>;
 
 /**
- * postmaster.opts too: it tells how and from where this server is started. And the word by which worker and guard know each
- * other: with another one the next worker would not find the guard that is armed. And where the cluster's nodes are (known-nodes.ts).
+ * The files to keep. Beside the configuration, these are postmaster.opts, which records how the server is
+ * started, and the list of nodes (known-nodes.ts). The guard's secret is kept too: with another secret the
+ * next worker would not find the armed guard.
  */
 const kinds =
   /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(guard|nodes|stderr|unfinished)$/;
-/** These name files of the configuration, which may be called anything. */
+/** Settings that point to configuration files, which may have any name. */
 const fileSettings = `hba_file ident_file krb_server_keyfile ssl_ca_file ssl_cert_file ssl_crl_file
   ssl_dh_params_file ssl_key_file`.split(/\s+/);
 /** PostgreSQL's own folders hold no configuration. */
@@ -137,7 +138,10 @@ function replaceByLink(path: string, target: string): void {
   renameSync(temporary, path);
 }
 
-/** pg_rewind refuses a link where its source has a file or a folder: until all is put back each is what it leads to. */
+/**
+ * Replaces each kept symlink by the file it points to, until the configuration is restored. pg_rewind refuses
+ * a symlink where its source has a file or a folder.
+ */
 export function replaceLinks(dataDirectory: string, kept: KeptFiles): void {
   for (const [name, file] of kept) {
     if (file instanceof Uint8Array) continue;
@@ -148,7 +152,7 @@ export function replaceLinks(dataDirectory: string, kept: KeptFiles): void {
   }
 }
 
-/** A folder that belongs to the owner of its parent. */
+/** Creates a folder, and any missing parents, with the owner of its parent. */
 export function makeFolder(path: string): void {
   try {
     statSync(path);
@@ -166,8 +170,8 @@ function asideOf(dataDirectory: string): string {
 }
 
 /**
- * The same on disk, beside the data directory, for the case that this program does not live to put them back. Where the
- * parent belongs to somebody else there is no place for it.
+ * Saves the kept files beside the data directory, in case this process dies before it restores them. Does
+ * nothing if the parent belongs to another user.
  */
 export function keepAside(dataDirectory: string, kept: KeptFiles): void {
   if (!mayLieBeside(dataDirectory)) return;
@@ -186,19 +190,19 @@ export function forgetAside(dataDirectory: string): void {
 }
 
 /**
- * Before anybody reads the configuration in there: what a killed run has left behind comes to its end. pg_rewind brings the other
- * server's files along, and may still be running.
+ * Cleans up after a killed rewind or copy. Call this before reading the configuration in the data directory:
+ * pg_rewind copies the source's configuration files, and may still be running.
  */
 export async function settleDataDirectory(dataDirectory: string): Promise<void> {
   finishSwap(dataDirectory);
   endOrphanedRewind(dataDirectory);
-  // Booted on half rewound data it may be a second master, under the other server's name.
+  // A server started on half rewound data may be a second master, under the source's node name.
   if (readUnfinished(dataDirectory) !== null && existsSync(dataDirectory))
     await endAllProcesses(dataDirectory, endBoundMs);
   restoreFromAside(dataDirectory);
 }
 
-/** Puts back what an earlier run left aside. Half a set counts for nothing: the files were still in place then. */
+/** Restores the files that an earlier run saved. An incomplete set is dropped: the originals were intact. */
 export function restoreFromAside(dataDirectory: string): void {
   const aside = asideOf(dataDirectory);
   if (!existsSync(aside)) return;

@@ -1,9 +1,10 @@
 /**
- * What only this server had: before its data are rewound or copied, the WAL from the point where its history and the master's
- * parted is kept aside, with a note of what it is. Best effort and bounded in size: the node comes back in any case.
+ * Saves the WAL that only this server has, before its data are rewound or copied. The WAL from the fork with
+ * the master's history on is set aside with a description. This is best effort and limited in size: the node
+ * rejoins in any case.
  */
 import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
-// A gigabyte is copied, and removed, without keeping the worker from its other work.
+// Asynchronous, so that copying or removing a gigabyte does not block the worker.
 import { copyFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
@@ -19,15 +20,15 @@ import { walContents } from './wal-records.js';
 export interface LostWalRequest {
   readonly dataDirectory: string;
   readonly source: string;
-  /** All that is kept there, older rejoins included; 0 = keep nothing. */
+  /** The limit for all saved WAL, including that of earlier rejoins. 0 keeps nothing. */
   readonly limitBytes: number;
-  /** Both have the last timeline, and only its number is the same. */
+  /** This server's last timeline has the same number as a timeline of the source, but different WAL. */
   readonly sameNumberTwice: boolean;
 }
 
 const noteName = 'lost-wal.json';
 
-/** Null where nothing is lost. The server must be stopped, its crash recovery done. */
+/** Returns null if nothing is lost. The server must be stopped, with its crash recovery done. */
 export async function setLostWalAside(request: LostWalRequest): Promise<LostWal | null> {
   const { dataDirectory } = request;
   const segments = writtenSegments(dataDirectory);
@@ -67,7 +68,7 @@ interface Begin {
 function lossBegin(own: History, source: History, sameNumberTwice: boolean): Begin | null {
   const parting = partingOf(own, source);
   if (parting === null) return null;
-  // Where two timelines of one number differ is not known.
+  // The fork of two timelines with the same number is unknown, so the whole timeline counts as lost.
   if (sameNumberTwice && parting.timeline === own.timeline)
     return { timeline: own.timeline, from: own.past.at(-1)?.end ?? (0n as Lsn) };
   return parting.end === null ? null : { timeline: parting.timeline, from: parting.end };
@@ -120,7 +121,7 @@ async function keep(
 
 async function copyInto(folder: string, path: string, name: string): Promise<void> {
   const to = join(folder, name);
-  // The owner and the mode of the folder's other files.
+  // Create the file first, so that it gets the same owner and mode as the others in the folder.
   replaceFile(to, '');
   await copyFile(path, to, constants.COPYFILE_FICLONE);
 }
@@ -133,7 +134,7 @@ function foldersIn(all: string): readonly string[] {
     .map((name) => join(all, name));
 }
 
-/** A rejoin that is tried again finds what the first try kept. */
+/** Does this folder hold what an earlier attempt of the same rejoin saved? */
 function isSame(
   folder: string,
   dataDirectory: string,

@@ -1,6 +1,7 @@
 /**
- * Does a stopped server have other WAL than the master at a position that both have, by their timelines? A master
- * that was restored from a backup and started does. Timeline histories do not show it, so pg_rewind does not see it.
+ * Detects a stopped server whose WAL differs from the master's at a position that their timelines share. This
+ * happens when a master was restored from a backup and started. Timeline histories do not show it, so
+ * pg_rewind misses it.
  */
 import type { Lsn } from '../../core/formats/lsn.js';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
@@ -12,11 +13,11 @@ import { walContents } from './wal-records.js';
 
 const boundMs = 10_000;
 
-/** The first of the files that exists. After a promotion, the segment with the fork has the name of a later timeline. */
+/** Reads the first file that exists. A promotion gives the segment with the fork a later timeline's name. */
 const bytesSql = `select bytes from unnest($1::text[]) as name,
   pg_read_binary_file('pg_wal/' || name, $2, $3, true) as bytes where length(bytes) = $3 limit 1`;
 
-/** Compares the last bytes that should be common. False where either side no longer has them, or they cannot be read. */
+/** Compares the last bytes that should be common. False if either side lacks them or cannot be read. */
 export async function hasOtherWal(dataDirectory: string, source: string): Promise<boolean> {
   try {
     const { systemIdentifier, timeline, checkpoint } = readControlFile(dataDirectory);
@@ -30,7 +31,8 @@ export async function hasOtherWal(dataDirectory: string, source: string): Promis
       if (own === null || own.commits === null) return false;
       if (own.to < end) end = own.to;
     }
-    // It is ahead of the master on the master's own timeline. That is not for a rejoin to decide.
+    // This server is ahead of the master on the master's current timeline. A rejoin must not decide that
+    // case.
     if (parting.end === null && end === master.position) return false;
     const segment = segments.find(({ start, bytes }) => start < end && end <= start + BigInt(bytes));
     if (segment === undefined) return false;

@@ -1,6 +1,6 @@
 /**
- * Folders outside the data directory that hold parts of a server: its tablespaces, and its WAL where pg_wal is a link. Other
- * servers may use the same folders: what is not this server's own is never touched.
+ * Handles the folders outside the data directory that hold parts of a server: tablespaces, and WAL if pg_wal
+ * is a symlink. Other servers may share these folders, so only this server's files are touched.
  */
 import {
   existsSync,
@@ -17,19 +17,19 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { textOf } from '../text-of.js';
 import { walNames } from './data-layout.js';
 
-/** Of a server that is copied: oid -> path. */
+/** The source's tablespaces: oid -> path. */
 export type Tablespaces = ReadonlyMap<string, string>;
 
 export function isLink(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
 }
 
-/** Of a folder bound from the same file system only the list of mounts tells. */
+/** A bind mount from the same file system shows only in the list of mounts. */
 export function isMountPoint(path: string): boolean {
   if (!existsSync(path)) return false;
   const real = realpathSync(path);
   if (statSync(real).dev !== statSync(dirname(real)).dev) return true;
-  // Blanks and the like stand there in octal.
+  // mountinfo escapes blanks and similar characters in octal, which mountPlaces decodes.
   return mountPlaces().includes(real);
 }
 
@@ -49,7 +49,7 @@ export function mountsInside(dataDirectory: string): readonly string[] {
   return mountPlaces().filter((place) => place.startsWith(prefix));
 }
 
-/** It can be neither removed nor replaced, and would go away with the old data. */
+/** A mount inside the data directory cannot be removed or replaced, and would move away with the old data. */
 export function refuseMountsInside(dataDirectory: string): void {
   const [place] = mountsInside(dataDirectory);
   if (place !== undefined)
@@ -73,7 +73,10 @@ function isMapped(there: string, mappings: readonly string[]): string | undefine
   return mappings.find((mapping) => mapping.startsWith(`${escaped(there)}=/`));
 }
 
-/** A tablespace stays where this server has it, which need not be where the source has it: OLD=NEW, after those given. */
+/**
+ * Returns the given OLD=NEW mappings, followed by those that keep each tablespace at its local path. The
+ * source may have the tablespace elsewhere.
+ */
 export function mappingsFor(
   dataDirectory: string,
   source: Tablespaces,
@@ -88,7 +91,7 @@ export function mappingsFor(
   return [...given, ...own];
 }
 
-/** Where a copy puts something, and wants to find nothing. */
+/** The outside folders that a copy writes to, and expects to be empty. */
 function filledPlaces(
   dataDirectory: string,
   source: Tablespaces,
@@ -105,7 +108,7 @@ function filledPlaces(
   ];
 }
 
-/** Paths of what this server has there. PostgreSQL lets no two servers of one version share a tablespace's folder. */
+/** This server's entries in those folders. No two servers of one version can share a tablespace folder. */
 function ownParts(dataDirectory: string): readonly string[] {
   const version = join(dataDirectory, 'PG_VERSION');
   const partsIn = (folder: string, names: RegExp) =>
@@ -118,13 +121,16 @@ function ownParts(dataDirectory: string): readonly string[] {
   const names = new RegExp(`^PG_${readFileSync(version, 'utf8').trim()}_\\d+$`);
   const ofSpaces = tablespacesOf(dataDirectory).flatMap((space) => {
     const parts = partsIn(space, names);
-    // Of two test releases of one version: nothing tells which is whose.
+    // Two prereleases of one major version may share the folder. Then it is unknown which entry is ours.
     return parts.length === 1 ? parts : [];
   });
   return [...ofSpaces, ...ofWal];
 }
 
-/** Throws where something else is in a folder that the copy wants for itself: found later, the old data would be gone for nothing. */
+/**
+ * Throws if a folder that the copy needs holds foreign files. If the copy found them later, the old data
+ * would have been removed for nothing.
+ */
 export function refuseShared(dataDirectory: string, source: Tablespaces, mappings: readonly string[]): void {
   const own = new Set(ownParts(dataDirectory));
   for (const place of filledPlaces(dataDirectory, source, mappings)) {
@@ -140,7 +146,7 @@ export function refuseShared(dataDirectory: string, source: Tablespaces, mapping
   }
 }
 
-/** An empty lost+found, as a mount point has it, is removed: pg_basebackup takes the folder only without it. */
+/** Removes an empty lost+found, as found on a mount point, because pg_basebackup needs an empty folder. */
 function isInTheWay(folder: string, name: string): boolean {
   if (name !== 'lost+found') return true;
   try {
@@ -151,7 +157,7 @@ function isInTheWay(folder: string, name: string): boolean {
   }
 }
 
-/** The folders stay, with all that is of others. */
+/** Leaves the folders themselves, and all foreign files in them. */
 export async function removeOwnParts(dataDirectory: string): Promise<void> {
   for (const part of ownParts(dataDirectory)) await rm(part, { recursive: true, force: true });
 }

@@ -27,7 +27,7 @@ export async function logPlaces(dataDirectory: string): Promise<LogPlaces> {
   } else if (collected !== null) folders.push(collected);
   const stderr = await rememberedLogFile(dataDirectory);
   const folder = stderr === null ? null : inside(dataDirectory, dirname(stderr));
-  // With what logrotate has made of it.
+  // Also match the files that logrotate has rotated.
   if (stderr !== null && folder !== null)
     files.push({ folder, names: new RegExp(`^${literal(basename(stderr))}([.-]\\d.*)?$`) });
   return { folders, files };

@@ -1,6 +1,6 @@
 /**
- * pg_rewind: what it needs, told before it changes anything; the mark that stands while it changes data; the server's own
- * configuration and logs kept through it.
+ * Runs pg_rewind. Checks its preconditions before anything changes, keeps a marker file while the data are
+ * being changed, and preserves the local configuration and logs.
  */
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -50,8 +50,8 @@ export interface RewindRequest {
 }
 
 /**
- * The server must be stopped cleanly. Its own configuration files survive. 'failed' is for what lasts; throws where it may work the
- * next time, and the data are still whole.
+ * The server must have been stopped cleanly. Its configuration files are preserved. Returns 'failed' for a
+ * permanent failure. Throws if a retry may work and the data are still intact.
  */
 export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   const { source, dataDirectory, program } = request;
@@ -92,7 +92,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   });
   replaceLinks(dataDirectory, kept);
   const signal = join(dataDirectory, 'standby.signal');
-  // -R writes it anew at the very end, and would wait for ever at a pipe.
+  // -R writes standby.signal at the very end, and would block forever on a named pipe.
   const options = (await makePipe(signal)) ? [] : ['-R'];
   const ran = await run(request, [...options, ...restoreOption(dataDirectory, archive)]);
   const outcome = checkWal(dataDirectory, archive, ran);
@@ -104,7 +104,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   forgetAside(dataDirectory);
   if (ran.kind === 'rewound' && configuredArchive(dataDirectory).mode === 'on')
     await dropReadyFilesOfSource(dataDirectory);
-  // What broke off before its first change has left whole data: they may be the only ones of their kind.
+  // A rewind that failed before its first change has left the data intact, and they may be the only copy.
   if (outcome.kind !== 'failed' || !outcome.changed) clearUnfinished(dataDirectory);
   return outcome.kind === 'rewound' ? { ...outcome, lostLogs } : outcome;
 }
@@ -112,8 +112,11 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
 const pipeBoundMs = 10_000;
 
 /**
- * pg_rewind removes standby.signal like every file that its source has not. A host that boots then has a second master, with the names of the
- * first: empty ones, where that is degraded. A named pipe is left alone by pg_rewind, and a signal for PostgreSQL. False where there can be none.
+ * Makes standby.signal a named pipe, which pg_rewind ignores and PostgreSQL accepts. Returns false if that
+ * fails.
+ *
+ * pg_rewind would remove a regular file, because the source has none. A reboot would then start a second
+ * master with the source's synchronous_standby_names, which is empty in a degraded cluster.
  */
 async function makePipe(path: string): Promise<boolean> {
   const temporary = `${path}.pgkeeper`;
@@ -124,7 +127,10 @@ async function makePipe(path: string): Promise<boolean> {
   return ok;
 }
 
-/** For the search where the histories part, until the first change: a restore_command may hang in it. The source is watched all the while. */
+/**
+ * Limits pg_rewind's search for the fork, up to its first change, because a restore_command may hang there.
+ * The source is watched throughout.
+ */
 const searchBoundMs = 6 * 3_600_000;
 
 type Ran =
@@ -133,21 +139,21 @@ type Ran =
       readonly kind: 'failed';
       readonly reason: string;
       readonly changed: boolean;
-      /** The source was lost, or took no connection. */
+      /** The failure is transient: the source was lost or refused the connection. */
       readonly passes: boolean;
     };
 
 /**
- * pg_rewind's first change is to make the folders that only its source has. So this folder is removed before,
- * and tells afterwards whether the data were changed. The server empties it at every start anyway.
+ * pg_rewind's first change is to create the folders that only its source has. This folder is removed
+ * beforehand, so its presence shows that the data were changed. The server empties it at every start anyway.
  */
 const telltale = 'pg_snapshots';
 const tries = 3;
 const retryPauseMs = 500;
 
 /**
- * A failure before the first change lasts if it repeats while the source lets this node in. The messages cannot
- * tell that: those of the source are in its language.
+ * A failure before the first change counts as permanent if it repeats while the source accepts connections.
+ * The error text cannot decide that, because the source's messages may be translated.
  */
 async function run(request: RewindRequest, options: readonly string[]): Promise<Ran> {
   const { source, dataDirectory } = request;
@@ -159,7 +165,7 @@ async function run(request: RewindRequest, options: readonly string[]): Promise<
       );
       if (ran.kind !== 'failed' || ran.changed || ran.passes) return ran;
       makeFolder(folder);
-      // Throws if the source does not let this node in.
+      // Throws if the source refuses the connection.
       await unfitness(source);
       if (tried === tries) return ran;
       await delay(retryPauseMs);
@@ -176,7 +182,7 @@ async function runWith(
   options: readonly string[],
   access: ProgramAccess,
 ): Promise<Ran> {
-  // Its crash recovery runs in single-user mode, which refuses a standby.
+  // pg_rewind would run crash recovery in single-user mode, which refuses to run on a standby.
   const args = [
     '--no-ensure-shutdown',
     '-D',
@@ -211,8 +217,8 @@ async function runWith(
 }
 
 /**
- * Recovery of rewound data begins where the histories were last the same, and may need WAL that the source has removed. The server
- * would ask for it for ever, and let nobody in.
+ * Fails a rewind whose WAL is incomplete. Recovery begins at the last common checkpoint, and may need WAL
+ * that the source has removed. The server would then wait for it forever and accept no connections.
  */
 function checkWal(dataDirectory: string, archive: Archive | null, outcome: Ran): Ran {
   if (outcome.kind !== 'rewound' || archive !== null) return outcome;
@@ -231,13 +237,13 @@ function reasonOf(result: Parameters<typeof describeFailure>[1]): string {
   return said;
 }
 
-/** restore_command is set. */
+/** Stands for a configured restore_command. */
 interface Archive {
-  /** Where it may stand. */
+  /** The main configuration file, from which pg_rewind can read the command. */
   readonly configFile: string;
 }
 
-/** To be asked before pg_rewind runs: it brings the configuration of the other server along. */
+/** Call this before pg_rewind, which overwrites the configuration with the source's. */
 function restoreCommand(dataDirectory: string): Archive | null {
   const directory = readDataDirectory(dataDirectory);
   if (typeof directory === 'string') return null;
@@ -245,7 +251,10 @@ function restoreCommand(dataDirectory: string): Archive | null {
   return command === '' ? null : directory;
 }
 
-/** WAL that the rewind needs may be in the archive only. Before 15 pg_rewind finds no configuration outside the data directory. */
+/**
+ * The rewind may need WAL that is only in the archive. Before version 15, pg_rewind cannot read a
+ * configuration outside the data directory.
+ */
 function restoreOption(dataDirectory: string, found: Archive | null): readonly string[] {
   if (found === null) return [];
   if (dirname(found.configFile) === dataDirectory) return ['--restore-target-wal'];

@@ -3,7 +3,7 @@ import { existsSync, statfsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { formatBytes } from '../../text/bytes.js';
 
-/** In words, with both sizes; null where there is enough, or nobody knows. */
+/** Describes the lack of space, with both sizes. Null if there is enough, or if that is unknown. */
 export function lackOfRoom(dataDirectory: string, neededBytes: number | null): string | null {
   const place = dirname(resolve(dataDirectory));
   if (neededBytes === null || !existsSync(place)) return null;

@@ -23,7 +23,7 @@ export async function findSideFolder(dataDirectory: string, purpose: SidePurpose
   return null;
 }
 
-/** Finds or makes it. Throws if neither place is writable. */
+/** Finds or creates the side folder. Throws if neither location is writable. */
 export async function makeSideFolder(dataDirectory: string, purpose: SidePurpose): Promise<string> {
   const found = await findSideFolder(dataDirectory, purpose);
   if (found !== null) return found;
@@ -40,7 +40,7 @@ export async function makeSideFolder(dataDirectory: string, purpose: SidePurpose
   throw failure;
 }
 
-/** What root makes must belong to the owner of the data directory. */
+/** Gives a file that root has created to the owner of the data directory. */
 export async function giveToOwner(dataDirectory: string, path: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(dataDirectory);

@@ -1,6 +1,7 @@
 /**
- * Can a server be the source of a rewind? Only what lasts speaks against it, since a copy of everything comes next: whatever
- * passes (no connection, too many of them, a checkpoint that takes long) is thrown, and the rejoin is tried again.
+ * Checks whether a server can be the source of a rewind. Only permanent obstacles count, because the fallback
+ * is a full copy. Transient ones (no connection, too many connections, a slow checkpoint) are thrown, and the
+ * rejoin is retried.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -11,7 +12,7 @@ import { postgresFolders } from './data-layout.js';
 
 const askBoundMs = 10_000;
 
-/** Null when it can, else why not. */
+/** Returns why the server cannot be the source, or null if it can. */
 export async function unfitness(source: string): Promise<string | null> {
   return withClient(
     source,
@@ -35,8 +36,9 @@ export async function unfitness(source: string): Promise<string | null> {
 }
 
 /**
- * Before version 16, pg_rewind also takes the timeline of its target from the last checkpoint. A new master that fails before
- * its first one can only be copied afresh. So that checkpoint is asked for even where no rewind needs it now.
+ * Before version 16, pg_rewind also takes the timeline of its target from the last checkpoint. A new master
+ * that fails before its first checkpoint can only be copied afresh. So this requests that checkpoint even if
+ * no rewind needs it now.
  */
 export async function hastenCheckpoint(source: string): Promise<void> {
   const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askBoundMs };
@@ -70,12 +72,15 @@ async function unreadableFile(ask: Ask): Promise<string | null> {
   }
 }
 
-/** By default a server has written its checkpoint after 5 min, spread out or not; one of much memory on slow disks needs longer. */
+/**
+ * By default a checkpoint is done within 5 min, even a spread one. Much memory and slow disks take longer.
+ */
 const checkpointBounds = { boundMs: 30 * 60_000, pauseMs: 500 };
 
 /**
- * pg_rewind reads the source's timeline from its control file, which knows a promotion only after the next checkpoint: asks for
- * one, and waits. It goes on when nobody waits for the command any more. Null when done, else why there is none.
+ * Requests a checkpoint and waits for it. pg_rewind reads the source's timeline from pg_control, which shows
+ * a promotion only after the next checkpoint. The checkpoint continues if the statement times out. Returns
+ * null when it is done, or else the reason.
  */
 export async function settleTimeline(
   ask: Ask,

@@ -1,13 +1,14 @@
 /**
- * Watches the server that data are copied from while that goes on: pg_rewind and pg_basebackup wait for a server that hangs
- * for ever, since its kernel goes on answering for it. A source that is only busy answers; one that says nothing ends the work.
+ * Watches the source during a rewind or a copy, and aborts the work if the source stops answering. pg_rewind
+ * and pg_basebackup would wait forever for a hung server, because its kernel keeps the connection alive. A
+ * source that is merely busy still answers.
  */
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
 import { classifyFailure, speaksProtocol } from '../../postgres/failure.js';
 
 const pauseMs = 3000;
 const askBoundMs = 5000;
-/** Some ten questions without an answer. A failover that takes this node's source away is over long before. */
+/** About ten unanswered polls. A failover that replaces the source is over long before that. */
 const silenceBoundMs = 30_000;
 
 interface SourceWatch {
@@ -15,7 +16,7 @@ interface SourceWatch {
   end(): void;
 }
 
-/** `silentMs`: how long without any answer. */
+/** Aborts the signal after `silentMs` without an answer. */
 function watchSource(source: string, silentMs: number): SourceWatch {
   const controller = new AbortController();
   let answeredAt = performance.now();
@@ -51,7 +52,7 @@ async function answers(source: string): Promise<boolean> {
   }
 }
 
-/** The work with the source watched; a failure after it fell silent says so. */
+/** Runs `work` while watching the source. If the source stopped answering, the error says so. */
 export async function whileAnswering<T>(
   source: string,
   work: (signal: AbortSignal) => Promise<T>,

@@ -1,6 +1,6 @@
 /**
- * Where two histories part: timeline history files, the own ones from disk, the source's asked over the replication protocol, for
- * which the right to stream is enough.
+ * Finds the fork of two histories from their timeline history files. The local file is read from disk. The
+ * source's is fetched over the replication protocol, which needs only the REPLICATION privilege.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -46,7 +46,7 @@ export function ownHistory(dataDirectory: string, timeline: number): History {
   return { timeline, past: parseHistory(text) };
 }
 
-/** Throws what the source says when it lets nobody stream. */
+/** Throws the source's error if it refuses a replication connection. */
 export async function sourceHistory(source: string): Promise<SourceHistory> {
   return withClient(
     source,
@@ -72,13 +72,13 @@ export async function sourceHistory(source: string): Promise<SourceHistory> {
   );
 }
 
-/** The last timeline both were on, and where the first of them left it; null = neither has left it yet. */
+/** The last common timeline, and where the first server left it. `end` is null if both are still on it. */
 export interface Parting {
   readonly timeline: number;
   readonly end: Lsn | null;
 }
 
-/** By the numbers alone: two promotions can have one number (see ranking.ts). */
+/** Compares timeline numbers only, although two promotions can get the same number (see ranking.ts). */
 export function partingOf(a: History, b: History): Parting | null {
   const [left, right] = [spansOf(a), spansOf(b)];
   let last: Parting | null = null;

@@ -1,7 +1,9 @@
 /**
- * Data that are being rewound or copied: the mark that says so until the work is whole, for the case that this program or
- * the host does not live to see that. Data with this mark must not be started. The mark lies beside the data directory, since
- * pg_rewind removes whatever it does not know from inside; where the parent belongs to somebody else it lies inside.
+ * The marker file of a rewind or copy in progress. It outlasts a crash of this process or the host, and a
+ * server must not be started while it exists.
+ *
+ * The marker lies beside the data directory, because pg_rewind removes unknown files inside. It lies inside
+ * only if the parent is not writable.
  */
 import {
   chownSync,
@@ -24,18 +26,21 @@ export interface Unfinished {
   readonly since: string;
 }
 
-/** With a slash at the end of the data directory's name it would lie inside. */
+/** Resolves the path first: with a trailing slash, the result would lie inside the data directory. */
 export function besideOf(dataDirectory: string, ending: string): string {
   return `${resolve(dataDirectory)}.${ending}`;
 }
 
-/** Root could write there for anybody, but what it makes would belong to the parent's owner, and be of no use to the server's. */
+/**
+ * False for root if the parent and the data directory have different owners. New files there would get the
+ * parent's owner, and be useless to the server's user.
+ */
 export function mayLieBeside(dataDirectory: string): boolean {
   if (process.getuid?.() !== 0 || !existsSync(dataDirectory)) return true;
   return statSync(dirname(resolve(dataDirectory))).uid === statSync(dataDirectory).uid;
 }
 
-/** A copy on its way, and the data that it replaces, until it is whole. */
+/** Where a copy is made. The old data move to oldFolderOf when it is swapped in. */
 export function copyFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-copy');
 }
@@ -48,14 +53,14 @@ function placesOf(dataDirectory: string): readonly [string, string] {
   return [besideOf(dataDirectory, 'pgkeeper-unfinished'), join(dataDirectory, 'pgkeeper.unfinished')];
 }
 
-/** Durable when it returns. */
+/** The marker is durable when this returns. */
 export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
   const [beside, inside] = placesOf(dataDirectory);
   const text = `${JSON.stringify(mark)}\n`;
   try {
     replaceFile(beside, text);
     if (mayLieBeside(dataDirectory)) return;
-    // In root's folder the server's owner can empty it, but not remove it.
+    // In a folder owned by root, the server's user can then empty the marker, though not remove it.
     const { uid, gid } = statSync(dataDirectory);
     chownSync(beside, uid, gid);
   } catch {
@@ -73,7 +78,7 @@ export function clearUnfinished(dataDirectory: string): void {
   }
 }
 
-/** Null where the data are whole. A mark that cannot be read is one all the same. */
+/** Null if the data are complete. An unreadable marker still counts as a marker. */
 export function readUnfinished(dataDirectory: string): Unfinished | null {
   const place = placesOf(dataDirectory).find((path) => existsSync(path) && statSync(path).size > 0);
   if (place === undefined) return null;
@@ -84,7 +89,7 @@ export function readUnfinished(dataDirectory: string): Unfinished | null {
   }
 }
 
-/** Between its two renames a copy was about to take the place of the data: it is whole then, and takes it. */
+/** Completes a swap that was interrupted between its two renames. The copy was complete by then. */
 export function finishSwap(dataDirectory: string): boolean {
   if (existsSync(dataDirectory)) return false;
   const [copy, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
@@ -94,8 +99,8 @@ export function finishSwap(dataDirectory: string): boolean {
 }
 
 /**
- * Programs of a run that was killed go on by themselves, and would write into what is made anew. Ends those that were
- * given the folder as theirs; true if there were any.
+ * Kills any pg_basebackup or pg_rewind that works on this folder, and returns whether there was one. These
+ * programs outlive a killed worker, and would write into the new copy.
  */
 export function endOrphans(folder: string): boolean {
   if (process.platform !== 'linux') return false;
@@ -114,13 +119,16 @@ export function endOrphans(folder: string): boolean {
       process.kill(Number(entry), 'SIGKILL');
       found = true;
     } catch {
-      // Gone meanwhile.
+      // The process has exited.
     }
   }
   return found;
 }
 
-/** pg_rewind goes on when its worker is killed. What it leaves is neither the old nor the new data, also where it has removed the mark. */
+/**
+ * Kills a pg_rewind that has outlived its worker. The data are then half rewound, so the marker is written
+ * again if pg_rewind has removed it.
+ */
 export function endOrphanedRewind(dataDirectory: string): void {
   if (endOrphans(dataDirectory) && readUnfinished(dataDirectory) === null)
     markUnfinished(dataDirectory, { what: 'rewind', source: 'unknown', since: 'unknown' });

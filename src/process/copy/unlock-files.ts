@@ -10,7 +10,7 @@ import { giveToOwner } from './side-folder.js';
 export interface Unlocked {
   /** Folders of another user that stay closed to the server's user. */
   readonly lockedFolders: readonly string[];
-  /** Gives modes and owners back to whatever is at those paths now. */
+  /** Restores the modes and owners on whatever is at those paths now. */
   relock(): Promise<void>;
 }
 
@@ -41,7 +41,7 @@ export async function unlockFiles(dataDirectory: string): Promise<Unlocked> {
 
 const isRoot = () => process.getuid?.() === 0;
 
-/** True if mode and owner are to be given back. */
+/** Returns true if the mode and the owner must be restored later. */
 async function unlock(dataDirectory: string, { path, stats, isForeign }: OddFile): Promise<boolean> {
   const full = join(dataDirectory, path);
   if (!isForeign || isRoot()) {

@@ -21,13 +21,13 @@ export function segmentStart(name: string, segmentBytes: number): Lsn {
   return ((high << 32n) + low * BigInt(segmentBytes)) as Lsn;
 }
 
-/** Of the segment that contains `position`. */
+/** The name of the segment that contains `position`. */
 export function segmentName(timeline: number, position: bigint, segmentBytes: number): string {
   const low = (position & 0xffff_ffffn) / BigInt(segmentBytes);
   return hex8(timeline) + hex8(Number(position >> 32n)) + hex8(Number(low));
 }
 
-/** Segments with WAL in them, in order. What was only prepared for later, or has an old content, is left out. */
+/** The segments that hold WAL, in order. Preallocated and recycled segments are left out. */
 export function writtenSegments(dataDirectory: string): readonly Segment[] {
   const folder = join(dataDirectory, 'pg_wal');
   return readdirSync(folder)
@@ -44,8 +44,8 @@ export function writtenSegments(dataDirectory: string): readonly Segment[] {
 }
 
 /**
- * The first segment that recovery needs from `from` on and does not find here; null = there is all up to the last one. The segment in
- * which a timeline ends is needed in the copy that the next one has of it.
+ * The first missing segment that recovery from `from` needs. Null if none is missing up to the last one. For
+ * the segment in which a timeline ends, recovery needs the next timeline's copy.
  */
 export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
   const segments = writtenSegments(dataDirectory);
@@ -64,7 +64,7 @@ export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
   return null;
 }
 
-/** The address that a page of WAL says it has; null where none was written. */
+/** The address in the header of a WAL page. Null if the page was never written. */
 function pageAt(path: string, offset: number): Lsn | null {
   const bytes = bytesAt(path, offset, 16);
   return bytes.readUInt16LE(0) === 0 ? null : (bytes.readBigUInt64LE(8) as Lsn);

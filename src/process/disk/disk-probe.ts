@@ -21,7 +21,7 @@ export interface DiskProbeOptions {
   readonly mayWrite: () => boolean;
   readonly emit: Emit;
   readonly warn: (message: string) => void;
-  /** Called in every round with all that is wrong now. */
+  /** Called in every round with all current problems. */
   readonly onTroubles: (troubles: readonly DiskTrouble[]) => void;
 }
 
@@ -83,7 +83,7 @@ export class DiskProbe {
     const devices = { data: dataDevice, wal: walDevice === dataDevice ? null : walDevice };
     for (const place of ['data', 'wal'] as const) {
       const device = devices[place];
-      // A write that others have started, such as the one before a start of the server, is watched too.
+      // Also watch a test write that was started elsewhere, such as the one before a server start.
       if (device !== null && (mayWrite() || disk.waitingMs(place) > 0)) void this.#watchWrite(place, device);
       const holdsWal = device === walDevice;
       this.#judgeSpace(place, holdsWal, device === null ? null : await freeBytes(disk.pathOf(place)));
@@ -119,7 +119,7 @@ export class DiskProbe {
     readCounters();
     state.isWriting = false;
     this.#setStalled(state, false);
-    // An error is no stall: it may be this process that lacks a right, while the server writes well.
+    // An error is not a stall: this process may lack a permission while the server writes normally.
     if (failure !== null && !state.isFailureLogged && !state.isFull && this.#options.mayWrite()) {
       state.isFailureLogged = true;
       warn(`a test write in ${disk.pathOf(place)} failed, so a stall there may go unnoticed: ${failure}`);

@@ -41,7 +41,7 @@ export class Disk {
     return place === 'data' ? this.dataDirectory : join(this.dataDirectory, 'pg_wal');
   }
 
-  /** Starts a test write, or returns the one that is running: a frozen disk collects no processes. */
+  /** Starts a test write, or returns the running one, so that processes do not pile up on a hung disk. */
   write(place: DiskPlace): TestWrite {
     const running = this.#running.get(place);
     if (running !== undefined) return running;

@@ -1,7 +1,9 @@
 /**
- * The worker's side of the guard: finds the one of this data directory or starts it, and tells it each new deadline. On
- * Linux they meet at an abstract socket, so that a restarted worker finds the guard of the one before. A guard that is
- * started has its first order on its input, so that it is armed also if this worker dies at once. Elsewhere there is no guard.
+ * The worker's side of the guard. Finds or starts the guard of this data directory, and sends it each new
+ * deadline.
+ *
+ * They meet at an abstract socket, so a restarted worker finds its predecessor's guard. A new guard gets its
+ * first order on stdin, so it is armed even if this worker dies at once. There is a guard only on Linux.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { connect, Socket } from 'node:net';
@@ -20,7 +22,7 @@ export interface GuardLinkOptions {
 }
 
 const retryMs = 250;
-/** A guard that is needed later only: the start of the server, or a failover that has just ended, comes first. */
+/** Delays a guard that is not needed yet, so that a server start or a recent failover gets the CPU first. */
 const aheadMs = 1500;
 const startBoundMs = 5000;
 const endBoundMs = 500;
@@ -28,9 +30,9 @@ const endBoundMs = 500;
 export class GuardLink implements Guard {
   readonly #options: GuardLinkOptions;
   #socket: Socket | null = null;
-  /** Null until there is something to say. The first word is always said: the guard of another worker may be armed. */
+  /** Null until the first order. That order is always sent, because another worker's guard may be armed. */
   #last: GuardOrder | null = null;
-  /** Told once: the server has no guard. */
+  /** The lack of a guard has been logged. */
   #missed = false;
   #child: ChildProcess | null = null;
   #input: Socket | null = null;
@@ -47,26 +49,29 @@ export class GuardLink implements Guard {
 
   tell(order: GuardOrder): void {
     if (process.platform !== 'linux') return;
-    // As a first word it asks for a guard where there is none. That of the worker before is told nothing.
+    // As the first order, 'unchanged' with `stays` starts a guard if none exists. An existing one gets no
+    // order.
     if (order.kind === 'unchanged' && (order.stays !== true || this.#last !== null)) return;
     if (this.#last !== null && isSame(order, this.#last)) return;
     const isArmed = this.#last?.kind === 'end-at';
     this.#last = order;
     if (this.#socket !== null) {
-      // One that was there ahead of time: the data directory may be another one by now, and the next worker would not find it.
+      // A guard that was started in advance may belong to a data directory that has since been replaced. The
+      // next worker would not find that guard, so it is dropped instead of armed.
       if (isArmed || order.kind !== 'end-at' || !this.#isElsewhere())
         this.#socket.write(this.#encoded(order));
       else for (const way of [this.#input, this.#socket]) way?.end();
       return;
     }
-    // Started and not met yet: what it was started with may be out of date, and nobody looks for it once there is nothing to guard.
+    // A guard that is started but not yet connected gets the order on stdin. Its first order may be stale,
+    // and the worker stops connecting once there is nothing to guard.
     this.#input?.write(this.#encoded(order));
     if (this.#ahead !== null) clearTimeout(this.#ahead);
     this.#ahead = null;
     if (this.#timer === null && !this.#connecting) this.#connect();
   }
 
-  /** A worker that is stopped takes its guard along, unless its server `stays` guarded without it. */
+  /** Stands the guard down when the worker stops. With `stays`, the guard keeps its order. */
   async end(stays: boolean): Promise<void> {
     this.#ended = true;
     for (const timer of [this.#timer, this.#ahead]) if (timer !== null) clearTimeout(timer);
@@ -107,13 +112,13 @@ export class GuardLink implements Guard {
       this.#connecting = false;
       this.#socket = null;
       if (this.#ended) return;
-      // Nothing to guard: no process for it, or none yet. The next order asks again.
+      // With nothing to guard, a guard is started later or not at all. The next order checks again.
       if (this.#last?.kind === 'end-at') this.#begin(this.#last);
       else if (this.#last?.stays === true) this.#beginLater({ kind: 'stand-down' });
     });
   }
 
-  /** People have replaced the data directory under this worker, and with it the place where a guard is met. */
+  /** Has an operator replaced the data directory, and with it the guard's socket address? */
   #isElsewhere(): boolean {
     try {
       return this.#readMeeting().secret !== this.#secret;
@@ -122,7 +127,7 @@ export class GuardLink implements Guard {
     }
   }
 
-  /** The guard that is started takes orders by the word that is in the data directory now. */
+  /** Starts a guard. It accepts orders with the secret that is in the data directory now. */
   #begin(order: GuardOrder): void {
     const meeting = this.#meeting();
     if (meeting === null) return;
@@ -142,7 +147,7 @@ export class GuardLink implements Guard {
     return guardMeeting(this.#options.dataDirectory(), this.#options.isDiskStalled?.() !== true);
   }
 
-  /** Null while the data directory cannot be read; tried again. */
+  /** Returns null, and schedules a retry, if the data directory cannot be read. */
   #meeting(): GuardMeeting | null {
     try {
       return this.#readMeeting();
@@ -168,12 +173,12 @@ export class GuardLink implements Guard {
       this.#child = child;
       this.#tellFirst(child, order);
     } catch (error) {
-      // No memory for a process, for one: the worker itself goes on.
+      // For example, there is no memory for a process. The worker keeps running.
       this.#miss(messageOf(error));
     }
   }
 
-  /** Open until the worker ends, for a guard that was started and has not been met yet. */
+  /** Sends the first order on stdin. The pipe stays open for orders until the guard is connected. */
   #tellFirst({ stdin }: ChildProcess, order: GuardOrder): void {
     if (!(stdin instanceof Socket)) return;
     stdin.on('error', () => undefined);
@@ -193,7 +198,7 @@ export class GuardLink implements Guard {
     );
   }
 
-  /** Of the guard this worker started, for tests. */
+  /** The pid of the guard that this worker started, for tests. */
   get startedPid(): number | null {
     return this.#child?.pid ?? null;
   }

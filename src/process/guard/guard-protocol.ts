@@ -1,4 +1,4 @@
-/** What worker and guard say to each other: one JSON line an order, times of the machine's monotonic clock. */
+/** The protocol from worker to guard: one JSON line per order, with times on the host's monotonic clock. */
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,8 +6,8 @@ import type { GuardOrder } from '../../core/guard-deadline.js';
 import { replaceFile } from '../configuration-change.js';
 
 /**
- * Where worker and guard of a data directory meet, and the word by which they know each other: anybody on the host may
- * connect to an abstract socket, but only the owner of the data directory reads the file.
+ * The socket and the shared secret of a data directory's worker and guard. Anybody on the host can connect to
+ * an abstract socket, but only the owner of the data directory can read the secret.
  */
 export interface GuardMeeting {
   readonly socket: string;
@@ -30,7 +30,7 @@ export type GuardMessage =
   | { readonly kind: 'end-at'; readonly atNs: bigint; readonly syncWished: boolean; readonly proven: boolean }
   | { readonly kind: 'stand-down' };
 
-/** `nowMs`: the worker's performance.now(), whose zero is its own start; the guard knows CLOCK_MONOTONIC only. */
+/** `nowMs` is the worker's performance.now(). The deadline is converted to CLOCK_MONOTONIC for the guard. */
 export function encodeOrder(order: GuardOrder, nowMs: number, secret: string): string {
   if (order.kind !== 'end-at') return `${JSON.stringify({ secret, kind: 'stand-down' })}\n`;
   const leftMs = Number.isFinite(order.at) ? order.at - nowMs : 0;
@@ -38,7 +38,7 @@ export function encodeOrder(order: GuardOrder, nowMs: number, secret: string): s
   return `${JSON.stringify({ secret, kind: 'end-at', atNs: String(atNs), syncWished: order.syncWished, proven: order.proven })}\n`;
 }
 
-/** Null for what no worker of this version, or nobody who may, says. */
+/** Returns null for a malformed or unknown order, and for a wrong secret. */
 export function decodeOrder(line: string, secret: string): GuardMessage | null {
   try {
     const { kind, atNs, syncWished, proven, secret: said } = JSON.parse(line) as Record<string, unknown>;

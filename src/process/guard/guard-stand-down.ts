@@ -1,13 +1,13 @@
 /**
- * Tells the guard that a dead worker left behind that it is not needed any more: for a command that has fenced the server and
- * starts it as a standby. Else that guard would end it in the middle of its work.
+ * Stands down the guard that a dead worker left behind. A command that has fenced the server calls this
+ * before it starts the server as a standby. Otherwise that guard would kill the server during the command.
  */
 import { connect } from 'node:net';
 import { encodeOrder, guardMeeting } from './guard-protocol.js';
 
 const boundMs = 1000;
 
-/** Resolves also where there is no guard. */
+/** Also resolves if there is no guard. */
 export function standDownGuard(dataDirectory: string): Promise<void> {
   if (process.platform !== 'linux') return Promise.resolve();
   const { socket: path, secret } = guardMeeting(dataDirectory);

@@ -1,6 +1,7 @@
 /**
- * The guard: a small process beside a master that ends the server when the lease runs out and the worker does not act,
- * because it was killed, hangs or is stopped. Needs no connection to anything; knows one deadline and one directory.
+ * The guard is a small process beside a master. It kills the server when the lease ends and the worker does
+ * not act, because it was killed, hangs or is stopped. It needs no connection, only a deadline and a data
+ * directory.
  */
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -15,7 +16,7 @@ import { HeldDirectory } from '../held-directory.js';
 import { killServer, serverProcesses } from '../processes.js';
 import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.js';
 
-/** Looked at so often, since a timer that was set before the machine slept fires late. */
+/** The deadline is checked this often, because a timer fires late after the host was suspended. */
 const lookMs = 1000;
 const endBoundMs = 10_000;
 const signalBoundMs = 100;
@@ -26,20 +27,22 @@ export interface GuardOptions {
   readonly log: (reason: string, message: string) => void;
 }
 
-/** What orders are read from: sockets of workers, and the input given at the start. */
+/** A source of orders: a worker's socket, or stdin. */
 interface Source extends NodeJS.ReadableStream {
   destroy(): unknown;
 }
 
-/** Resolves when there is nothing left to guard: stood down and left alone, the server ended, or another guard is there. */
+/**
+ * Resolves when the guard is stood down with no worker left, has killed the server, or finds another guard.
+ */
 export function runGuard(options: GuardOptions): Promise<void> {
   return new Promise((resolve) => {
     const guard = new ServerGuard(options, resolve);
-    // A signal to the worker's group must not take the guard along; one that is meant for it, as at the shutdown of the
-    // host, must not wait for a deadline when the server is gone.
+    // A signal to the worker's process group must not end the guard. After SIGTERM, as at a host shutdown,
+    // the guard exits as soon as the server is gone, without waiting for the deadline.
     for (const signal of ['SIGINT', 'SIGHUP'] as const) process.on(signal, () => undefined);
     process.on('SIGTERM', () => guard.leaveWithServer());
-    // The first order comes with the start: the worker may be dead before it could connect.
+    // The first order arrives on stdin, because the worker may die before it can connect.
     guard.read(process.stdin);
     guard.listen();
   });
@@ -52,7 +55,7 @@ class ServerGuard {
   readonly #sources = new Set<Source>();
   readonly #server = createServer((socket: Socket) => this.read(socket));
   #order: GuardMessage = { kind: 'stand-down' };
-  /** While there is an order to end the server. A copy of the master takes the place of the old directory in between. */
+  /** Held only while the guard is armed. At other times a fresh copy may replace the data directory. */
   #directory: HeldDirectory | null = null;
   #timer: NodeJS.Timeout | null = null;
   #leavesWithServer = false;
@@ -90,7 +93,9 @@ class ServerGuard {
     });
   }
 
-  /** A worker that starts again and again must not put off the end for ever: only a proven lease moves it back. */
+  /**
+   * Only a proven lease postpones the deadline. Otherwise a worker that keeps restarting would do so forever.
+   */
   #earlier(order: GuardMessage): GuardMessage {
     const before = this.#order;
     if (order.kind !== 'end-at' || before.kind !== 'end-at' || order.proven || before.atNs > order.atNs)
@@ -116,7 +121,8 @@ class ServerGuard {
     this.#timer = null;
     if (this.#ending) return;
     if (this.#order.kind === 'stand-down') {
-      // Nobody there and nothing to do. At once: the next worker may be of another release, and starts a guard of its own.
+      // No worker and no deadline: exit at once. The next worker may be of another release, and starts its
+      // own guard.
       if (this.#sources.size === 0) this.#leave();
       return;
     }
@@ -142,8 +148,8 @@ class ServerGuard {
     this.#ending = true;
     const { log } = this.#options;
     const control = bareControl(() => this.#path());
-    // First what keeps a supervisor from bringing up a master in between. The end waits neither for a disk nor for a reader of the log: the
-    // marks are made durable after it, and tried until they stand.
+    // Create standby.signal first, so that a supervisor cannot restart the server as a master. The kill must
+    // not wait for a disk or for a reader of the log. The fence is made durable afterwards, with retries.
     await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalBoundMs);
     const end = () => this.#endsProcesses(() => killServer(this.#path(), endBoundMs));
     let isEnded = end();
@@ -174,7 +180,7 @@ class ServerGuard {
     this.#leave();
   }
 
-  /** Whatever goes wrong, such as a directory that is not there, is tried again. */
+  /** Turns any error, such as a missing directory, into false, so that the caller retries. */
   async #endsProcesses(end: () => Promise<boolean>): Promise<boolean> {
     try {
       return await end();
