@@ -19,8 +19,8 @@ export interface DataDirectory {
 }
 
 /**
- * Reads a data directory, or Debian's configuration folder that names one. The configuration may lie elsewhere:
- * postmaster.opts, the command line of the last start, says where.
+ * Reads a data directory, or Debian's configuration folder that names one. The configuration may lie
+ * elsewhere: postmaster.opts, the command line of the last start, says where.
  */
 export function readDataDirectory(given: string): DataDirectory | string {
   const inside = join(given, 'postgresql.conf');

@@ -1,6 +1,6 @@
 /**
- * The file to which a server's stderr goes, as set by `pg_ctl -l` or pg_ctlcluster. PostgreSQL does not record
- * it, so the worker reads it from /proc while the server runs and keeps it for the next start.
+ * The file to which a server's stderr goes, as set by `pg_ctl -l` or pg_ctlcluster. PostgreSQL does not
+ * record it, so the worker reads it from /proc while the server runs and keeps it for the next start.
  */
 import { readFile, readlink, realpath, rename, stat, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Runs a program or a shell command with a deadline and captured output. As root it runs as the owner of the data
- * directory, since PostgreSQL's programs refuse root.
+ * Runs a program or a shell command with a deadline and captured output. As root it runs as the owner of the
+ * data directory, since PostgreSQL's programs refuse root.
  */
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';

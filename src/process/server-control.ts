@@ -90,7 +90,9 @@ export interface ServerControl {
   copy(source: string, mayEmpty: boolean): Promise<string>;
   /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
-  /** Saves what the stop of the server would destroy: the name of its log, its environment, unarchived WAL. */
+  /**
+   * Saves what the stop of the server would destroy: the name of its log, its environment, unarchived WAL.
+   */
   prepareRejoin(): Promise<void>;
   /** Before a rewind or copy: archives what this server left pending as a master, up to the fork. */
   archivePendingWal(source: string, sameNumberTwice: boolean, onNote: (note: Note) => void): Promise<void>;

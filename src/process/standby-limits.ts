@@ -1,6 +1,7 @@
 /**
  * The five settings of which a standby needs at least as much as its master. When the master raises one, the
- * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old value.
+ * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old
+ * value.
  */
 import { join } from 'node:path';
 import type { Note } from '../core/model/reasons.js';

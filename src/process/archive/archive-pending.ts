@@ -2,8 +2,9 @@
  * Archives the WAL that a former master left pending. A new master does not archive what it received as a
  * standby, so without this the archive has a gap before the fork.
  *
- * Only segments that end at or before the fork are archived. The segment with the fork also holds WAL that the
- * cluster has discarded, and recovery could replay that. The new timeline's first segment has its valid part.
+ * Only segments that end at or before the fork are archived. The segment with the fork also holds WAL that
+ * the cluster has discarded, and recovery could replay that. The new timeline's first segment has its valid
+ * part.
  */
 import { open, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';

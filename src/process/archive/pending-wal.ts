@@ -2,7 +2,8 @@
  * WAL files that a former master has not archived yet. A standby's restartpoint recycles such files, and a
  * rewind removes them. So they are listed in a side folder first, and copied there as far as there is room.
  *
- * The folder holds NAME (the copy) and an empty NAME.ready. That becomes NAME.failed once the gap was reported.
+ * The folder holds NAME (the copy) and an empty NAME.ready. That becomes NAME.failed once the gap was
+ * reported.
  */
 import { constants } from 'node:fs';
 import { copyFile, open, readdir, rename, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
@@ -54,8 +55,8 @@ export async function pendingFiles(dataDirectory: string): Promise<readonly Pend
 }
 
 /**
- * PostgreSQL does not sync a .ready file, so a power failure can lose it. A master would write it again at its
- * next checkpoint, but a standby does not. The server must be stopped.
+ * PostgreSQL does not sync a .ready file, so a power failure can lose it. A master would write it again at
+ * its next checkpoint, but a standby does not. The server must be stopped.
  */
 export async function restoreReadyFiles(dataDirectory: string): Promise<void> {
   const { state, timeline } = readControlFile(dataDirectory);

@@ -1,9 +1,9 @@
 /**
  * Do the data of a stopped server lie on the master's history, so that there is nothing to rewind?
  *
- * pg_rewind cannot be asked. It refuses to run without wal_log_hints. Before version 16 it also takes a standby's
- * timeline from the last restartpoint: if the standby has followed the new timeline since, pg_rewind looks for
- * a record at the fork on the old timeline, and fails where there is none.
+ * pg_rewind cannot be asked. It refuses to run without wal_log_hints. Before version 16 it also takes a
+ * standby's timeline from the last restartpoint: if the standby has followed the new timeline since,
+ * pg_rewind looks for a record at the fork on the old timeline, and fails where there is none.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

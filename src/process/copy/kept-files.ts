@@ -109,8 +109,8 @@ function filesInUse(dataDirectory: string): readonly string[] {
 }
 
 /**
- * Removes the private keys that came with the data of another server, unless the configuration names them. Call
- * this after `restoreConfiguration`.
+ * Removes the private keys that came with the data of another server, unless the configuration names them.
+ * Call this after `restoreConfiguration`.
  */
 export function removeOtherKeys(dataDirectory: string, kept: KeptFiles): void {
   const inUse = filesInUse(dataDirectory);

@@ -51,7 +51,10 @@ export async function hastenCheckpoint(source: string): Promise<void> {
 
 type Ask = (text: string) => Promise<Pick<pg.QueryResult, 'rows'>>;
 
-/** Reads one byte of each file outside PostgreSQL's own folders. An empty file may be a pipe, and is not opened. */
+/**
+ * Reads one byte of each file outside PostgreSQL's own folders. An empty file may be a pipe, and is not
+ * opened.
+ */
 const readFilesSql = `with recursive files(path) as (
     select name from pg_ls_dir('.', true, false) name
     where name <> all ('{${postgresFolders.join(',')}}')

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 
 /**
  * Returns the function that writes to standard output. Node.js writes to a file synchronously, so a freeze
- * would stop the process at its next log line. If the file is on a disk of the server, `cat` writes it instead.
+ * would stop the process at its next log line. If the file is on a disk of the server, `cat` writes it
+ * instead.
  */
 export function logWriter(dataDirectory: string): (text: string) => void {
   const relay = sharesDisk(dataDirectory) ? startRelay() : null;
