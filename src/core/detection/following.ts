@@ -1,6 +1,7 @@
 /**
- * Pointing a standby at a server. The conninfo written carries a ballot (ballot.ts). primary_conninfo is the one durable thing a standby lets us write, so a later election,
- * whose majority overlaps this one's, sees that this epoch was fought for and takes a higher one.
+ * Builds and reads the primary_conninfo of a standby. The value carries a ballot (ballot.ts), because it is
+ * the only durable thing that a worker can write on a standby. A later election, whose majority overlaps this
+ * one's, sees the ballot and chooses a higher epoch.
  */
 
 import { keywordOf, parseConninfo, withKeywords } from '../formats/conninfo.js';
@@ -11,8 +12,8 @@ import { addressOf } from './suspicion.js';
 const noServer = '/pgkeeper-no-server';
 
 /**
- * The node's own credentials where it has some, else those the target once streamed with, else the registry's; the
- * target's address, the node's name, the ballot.
+ * Combines the target's address, the node's name and the ballot with credentials. These are the node's own if
+ * it has any, else those that the target once streamed with, else those in the registry.
  */
 export function followConninfo(
   node: Voter,
@@ -26,9 +27,9 @@ export function followConninfo(
   return withKeywords(base, {
     host: address?.host ?? '',
     port: String(address?.port ?? 5432),
-    // Beside a name that need not resolve everywhere.
+    // The host name may not resolve on every node.
     hostaddr: keywordOf(target.conninfo, 'hostaddr') ?? null,
-    // PostgreSQL 17 synchronizes logical slots over it.
+    // PostgreSQL 17 needs dbname to synchronize logical slots.
     dbname: keywordOf(present, 'dbname') ?? null,
     target_session_attrs: null,
     ...changedPassword(base, target),
@@ -37,7 +38,10 @@ export function followConninfo(
   });
 }
 
-/** Who streams with the role that the registry names has its password from there: people change it in that one place. */
+/**
+ * A standby that streams as the registered role takes its password from the registry, so that an operator
+ * changes it in one place.
+ */
 function changedPassword(present: string, target: Voter): { readonly password?: string } {
   const password = keywordOf(target.conninfo, 'password');
   const before = keywordOf(present, 'password');
@@ -51,7 +55,7 @@ export function hasOldPassword({ primaryConninfo }: Observation, target: Voter):
   return changedPassword(primaryConninfo, target).password !== undefined;
 }
 
-/** One that leads nowhere and names no user had no credentials to keep: libpq would take the user of the system. */
+/** False for a conninfo that leads nowhere and names no user: libpq would fall back to the system user. */
 function tellsAnything(conninfo: string): boolean {
   if (conninfo.trim() === '') return false;
   return (
@@ -61,17 +65,18 @@ function tellsAnything(conninfo: string): boolean {
 }
 
 /**
- * For a server that must not stream from anybody: no server listens at that address. The ballot stays readable, and what the
- * node streams with is kept for the next time: nobody else may know it.
- * A candidate has it in its own file when it is promoted, where it tells whose promotion its log is of, should no row tell: a
- * server that comes back as a standby before it is fenced must not stream from whom it followed, which may have another log by
- * that number.
+ * A conninfo for a server that must stream from nobody: no server listens at its address. It keeps the ballot
+ * readable. It also keeps the node's credentials, which nobody else may know.
+ *
+ * A candidate has this value when it is promoted. The ballot then identifies the promotion if no cluster
+ * state records it. And if the server restarts as a standby before it is fenced, it does not stream from its
+ * former source, which may have other WAL under the same timeline number.
  */
 export function nowhereConninfo(node: Pick<Voter, 'name'>, present: string, ballot: string): string {
   return leadingNowhere(present, { application_name: node.name, fallback_application_name: ballot });
 }
 
-/** And when it is fenced: the ballot stays, if there is one, and it follows nobody. */
+/** The conninfo of a fenced server: it follows nobody, and keeps its ballot if it has one. */
 export function fencedConninfo(present: string): string {
   if (present.trim() === '') return '';
   return leadingNowhere(present, { fallback_application_name: ballotTextOfDead(present) });
@@ -87,24 +92,28 @@ export function followsNobody(obs: Observation): boolean {
 }
 
 /**
- * It may still receive a promotion of the election whose ballot it has, and no row tells of that. Under a new ballot nothing
- * would tell whose timeline that is: so it follows nobody first, under the old one, and is looked at when the stream is over.
+ * True if the standby must stop streaming before it gets a new ballot. It may still receive an unrecorded
+ * promotion from the election of its present ballot, and a new ballot would hide whose timeline that is. So
+ * it first follows nobody under the old ballot, and is polled when its stream has ended.
  */
 export function mustStopFirst(obs: Observation, epoch: number): boolean {
   return hasOpenBallot(obs, epoch) && !isStopped(obs);
 }
 
-/** Of another election than the one for `epoch`, and its row does not tell what came of that. */
+/**
+ * True if the ballot is for another epoch than `epoch`, and the node's cluster state does not show the
+ * outcome.
+ */
 export function hasOpenBallot(obs: Observation, epoch: number): boolean {
   return obs.ballot > (obs.registry?.epoch ?? 0) && obs.ballot !== epoch;
 }
 
-/** It streams from nobody, and will not by itself. */
+/** True if the standby streams from nobody, and will not start by itself. */
 export function isStopped(obs: Observation): boolean {
   return followsNobody(obs) && obs.walReceiver === null;
 }
 
-/** Its stream ends, its ballot stays. */
+/** A conninfo that ends the stream and keeps the ballot. */
 export function stoppedConninfo(node: Pick<Voter, 'name'>, present: string): string {
   return leadingNowhere(present, { application_name: node.name });
 }

@@ -1,6 +1,6 @@
 /**
- * A planned change of master on the side of those who do not hold the lease: the target elects as soon as the master has stopped,
- * the former master lets it, and in a pause nobody else stands.
+ * A switchover as the nodes without the lease see it. The target starts its election as soon as the master
+ * has stopped, and the former master lets it go first. In a pause no other node stands.
  */
 import { linkOf, masterLink, observe, ownLink, seenSince } from '../links/links.js';
 import type { Turn } from '../links/turn.js';
@@ -10,7 +10,7 @@ import { failoverTimeMs, type LinkFailure, type Observation } from '../model/typ
 
 const stopped: ReadonlySet<LinkFailure> = new Set<LinkFailure>(['planned-stop', 'shutting-down', 'refused']);
 
-/** Its session ended with the stop that was announced, or it is a standby by now. */
+/** True if the master's session ended with the announced stop, or its server is a standby by now. */
 function hasStopped(master: Link): boolean {
   if (master.session === 'open') return master.obs?.inRecovery === true;
   return (
@@ -19,17 +19,23 @@ function hasStopped(master: Link): boolean {
   );
 }
 
-/** The master of this epoch gave its place to this node and is gone. Votes are what makes it true: this only saves the wait. */
+/**
+ * True if this epoch's master handed over to this node and has stopped. This only skips the wait: the node
+ * still needs the votes.
+ */
 export function isMyTurn(k: Keeper, turn: Turn): boolean {
   const master = masterLink(k);
   if (master === undefined || master.voter === k.settings.name || !hasStopped(master)) return false;
   const own = ownLink(k);
-  // The row that says so came just before the stop: it is read once more.
+  // The cluster state that names the target arrived just before the stop, so read it again.
   if (!seenSince(own, master.cutAt)) observe(k, turn, own, 0);
   return isHandedTo(own.obs?.registry ?? null, k.settings.name) && isHandedTo(k.registry, k.settings.name);
 }
 
-/** Until when this former master leaves it to the node it handed over to; that one's silence ends it. */
+/**
+ * Until when this former master lets the switchover's target go first. It stops waiting if the target is
+ * lost.
+ */
 export function yieldsUntil(k: Keeper): number {
   const handover = handoverIn(k.registry);
   if (handover === null || handover.target === null || handover.target === k.settings.name)
@@ -41,7 +47,7 @@ export function yieldsUntil(k: Keeper): number {
   return known ?? k.startedAt + failoverTimeMs(k.settings);
 }
 
-/** Not a candidate now, whatever became of the master. */
+/** True if this node may not stand for election now, whatever became of the master. */
 export function isOutOfTurn(k: Keeper, ours: Observation): boolean {
   const { registry } = k;
   if (registry === null || isInMaintenance(registry, k.settings.name)) return true;

@@ -1,6 +1,6 @@
 /**
- * Is the master gone? Own polls, definite evidence of a crash, and what the others see. Three-valued throughout: no
- * answer counts neither way.
+ * Decides whether the master is gone, from this worker's polls, definite evidence of a crash, and what the
+ * other nodes see. A missing answer counts neither for nor against.
  */
 
 import { parseConninfo } from '../formats/conninfo.js';
@@ -35,22 +35,23 @@ export function streamsFrom(obs: Observation, source: Voter): boolean {
   return address !== null && receiver.host === address.host && receiver.port === address.port;
 }
 
-/** It answers, and is a standby: its server lives, the master it was does not. */
+/** True if the master's server answers, but is now a standby. */
 function isStandbyNow(link: Link): boolean {
   return link.session === 'open' && link.obs?.inRecovery === true && Number.isFinite(link.obsAt);
 }
 
 /**
- * By the newest word of its own worker, as the other servers show it. The server may be up again as a standby and take no sessions (its disk is
- * full, say): from here that looks like a master that is busy, and whoever streams from it hears it. A word as old as a lease counts no more:
- * a session outlives a cut, and the server may be master again.
+ * True if the master's worker says that its server is fenced, in the latest report that the other nodes show.
+ * That server may be running as a standby that refuses sessions (its disk is full, say). It then looks like a
+ * busy master, and its standbys still get messages from it. A report older than lease_ttl is ignored: a
+ * session outlives a network cut, and the server may be master again.
  */
 function isSaidToBeFenced(k: Keeper, link: Link): boolean {
   if (link.session === 'open') return false;
   let last = { saidAt: Number.NEGATIVE_INFINITY, fenced: false };
   for (const { kind, name } of votersOf(k)) {
     const peer = linkOf(k, name);
-    // A witness does not tell.
+    // A witness does not show this report.
     if (kind !== 'node' || peer?.session !== 'open' || peer.obs === null) continue;
     for (const worker of peer.obs.workers) {
       const saidAt = peer.obsAt - worker.silentMs;
@@ -64,10 +65,13 @@ function isMasterNoMore(k: Keeper, link: Link): boolean {
   return isStandbyNow(link) || isSaidToBeFenced(k, link);
 }
 
-/** Time of the last sign of life from the master; before the first one the startup grace counts from our start. */
+/**
+ * Time of the last sign of life from the master; before the first one the startup grace counts from our
+ * start.
+ */
 function lastMasterLife(k: Keeper, link: Link): number {
   const { startupGraceMs } = k.settings;
-  // It is the one to become master again: others stand only when it has had its time and did not.
+  // A former master that is now a standby goes first. Other nodes stand only after it has had T to do so.
   if (isStandbyNow(link))
     return Math.max(k.seenMasterAt, k.startedAt + startupGraceMs) + failoverTimeMs(k.settings);
   const seen = k.registry !== null && k.seenMasterEpoch === k.registry.epoch;
@@ -75,7 +79,10 @@ function lastMasterLife(k: Keeper, link: Link): number {
   return isSaidToBeFenced(k, link) ? masterAt : Math.max(link.lastAlive, masterAt);
 }
 
-/** Cut sessions and a refused new connection, after we saw this epoch's master ourselves: a crash, not a silence. */
+/**
+ * Cut sessions and a refused new connection, after we saw this epoch's master ourselves: a crash, not a
+ * silence.
+ */
 function hasCrashEvidence(k: Keeper, link: Link): boolean {
   return (
     k.settings.fastFailover &&
@@ -87,12 +94,15 @@ function hasCrashEvidence(k: Keeper, link: Link): boolean {
   );
 }
 
-/** A killed process that waits for a frozen disk keeps its sockets, so sessions time out. Its worker says that it is dead. */
+/**
+ * A killed process that waits for a hung disk keeps its sockets, so sessions time out instead of being cut.
+ * The evidence is then its worker's report that the server is fenced.
+ */
 function hangsFenced(k: Keeper, link: Link): boolean {
   return (link.cut === 'timeout' || link.failure === 'timeout') && isSaidToBeFenced(k, link);
 }
 
-/** What others would say of a master that is seen to be a standby is no news. */
+/** No peer is asked about a master that is already known to be a standby or fenced. */
 function peersToAsk(k: Keeper, link: Link): readonly Voter[] {
   if (isMasterNoMore(k, link)) return [];
   return votersOf(k).filter(
@@ -104,11 +114,11 @@ function peersToAsk(k: Keeper, link: Link): readonly Voter[] {
   );
 }
 
-/** Starts asking when the evidence is there: at once after a crash, else so that the answers are in at T. */
+/** Starts a suspicion: at once after a crash, otherwise early enough that the peers' answers are in at T. */
 export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   const link = masterLink(k);
   const epoch = k.registry?.epoch ?? 0;
-  // What was found out about another master says nothing of this one, which was a standby then.
+  // A suspicion of an earlier master says nothing about this one, which was a standby then.
   if (role.suspicion?.epoch !== epoch) role.suspicion = null;
   if (link === undefined || role.suspicion !== null) return;
   if (
@@ -135,7 +145,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   };
   const details = {
     master: link.voter,
-    // Of one that never answered since this worker is there nothing longer is known.
+    // If the master has never answered this worker, the silence counts from the worker's start.
     silentMs: Math.round(k.now - Math.max(link.lastAlive, k.startedAt)),
     misses: link.misses,
     failure: link.failure ?? 'silent',
@@ -145,7 +155,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   if (!fast) askToPoll(k, turn, role.suspicion);
 }
 
-/** Each of these polls takes a new session there. */
+/** Asks the peers to poll the master. Each such poll opens a new session on the peer. */
 function askToPoll(k: Keeper, turn: Turn, suspicion: Suspicion): void {
   suspicion.peersAsked = true;
   const conninfo = voterNamed(k, k.registry?.master ?? '')?.conninfo ?? '';
@@ -164,7 +174,10 @@ export function ingestIndirectAnswer(suspicion: Suspicion, via: string, sees: bo
 /** A server reads its clock and the time of the last message one after the other. */
 const clockSlackMs = 1000;
 
-/** A server whose WAL receiver still hears the master, by looks taken since the suspicion began, and until when it does. */
+/**
+ * Finds a server whose WAL receiver still gets messages from the master, by polls since the suspicion began.
+ * `until` is when its last message will be T old.
+ */
 function hearsMaster(
   k: Keeper,
   suspicion: Suspicion,
@@ -174,7 +187,7 @@ function hearsMaster(
     const link = linkOf(k, voter.name);
     if (link === undefined || link.obs === null || !seenSince(link, suspicion.since)) continue;
     const age = link.obs.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
-    // From the future: that server's clock was set back since, and no message has come by the new one.
+    // A negative age means that the server's clock was set back, and no message has arrived since.
     if (age < -clockSlackMs) continue;
     const until = link.obsAt + failoverTimeMs(k.settings) - age;
     if (k.now < until && streamsFrom(link.obs, master)) return { name: voter.name, until };
@@ -183,8 +196,8 @@ function hearsMaster(
 }
 
 /**
- * Whoever streams from the master hears it. A look that shows it is kept in mind: when those streams are cut later, the
- * master was seen until then all the same, and may have renewed its votes.
+ * Remembers when any WAL receiver last got a message from the master. Even if that stream is cut later, the
+ * master was alive until then and may have renewed its votes.
  */
 export function ingestHearing(k: Keeper, arrived: Arrived): void {
   k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));
@@ -194,7 +207,7 @@ export function ingestHearing(k: Keeper, arrived: Arrived): void {
 export function masterHeardAt(k: Keeper, arrived: Arrived): number {
   if (arrived.answer.kind !== 'observed') return Number.NEGATIVE_INFINITY;
   const { observation } = arrived.answer;
-  // Also one that an operator's word has given up.
+  // Include a master that a failover request has given up.
   const master = everybody(k.forced?.before ?? k.registry).get(k.registry?.master ?? '');
   const age = observation.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
   if (master === undefined || age < -clockSlackMs || !streamsFrom(observation, master))
@@ -203,12 +216,12 @@ export function masterHeardAt(k: Keeper, arrived: Arrived): number {
 }
 
 /**
- * After a crash a look at the others tells what they would say, on sessions that are open. Only whoever is not looked at by then is asked: N
- * nodes would start N x N processes, on servers that have an election before them.
+ * After a crash, polling a peer on the open session tells as much as asking it. Only peers not polled within
+ * this time are asked. Otherwise N nodes would start N x N processes just before an election.
  */
 const pollFirstMs = 100;
 
-/** After a crash a peer's own WAL receiver says as much as its poll: a look since then shows it no longer streams. */
+/** After a crash, a fresh poll that shows the peer no longer streaming stands in for the peer's answer. */
 function lostItToo(k: Keeper, suspicion: Suspicion, peer: string): boolean {
   const link = linkOf(k, peer);
   return suspicion.fast && link !== undefined && seenSince(link, suspicion.since);
@@ -236,7 +249,8 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
   }
   const hearer = noMore ? null : hearsMaster(k, suspicion, master);
   if (hearer !== null) {
-    // A silent master's last message ages past T by itself: stay on it, so that the verdict falls on time.
+    // The last message of a silent master will soon be older than T. Keep the suspicion, so the verdict is on
+    // time.
     const ageing = !suspicion.fast && k.now - suspicion.since < 2 * k.settings.keepaliveTimeMs;
     if (late && !ageing) return ended(k, turn, role, 'master-seen-by-peer', hearer.name);
     wake(k, turn, hearer.until);

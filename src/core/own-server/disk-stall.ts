@@ -1,6 +1,6 @@
 /**
- * The local disk accepts no write. Such a master still answers polls and renews its lease while no commit returns,
- * so nothing else would replace it.
+ * The local disk accepts no write. Such a master still answers polls and renews its lease while no commit
+ * returns, so nothing else would replace it.
  */
 
 import { objectionTo, restriction } from '../history/ranking.js';
@@ -18,7 +18,9 @@ type Stall = Extract<KeeperEvent, { kind: 'disk-stalled' }>;
 /** A stall that does not lead to a failover is logged once in this time. */
 const logEveryMs = 60_000;
 
-/** Remembers when the local server's WAL position last moved: a slow disk that makes progress is left alone. */
+/**
+ * Remembers when the local server's WAL position last moved: a slow disk that makes progress is left alone.
+ */
 export function ingestWalProgress(k: Keeper, { voter, answer }: Arrived): void {
   if (voter !== k.settings.name || answer.kind !== 'observed') return;
   const { received } = answer.observation;
@@ -37,7 +39,9 @@ export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle
   if (whyNot === null) retire(k, turn);
 }
 
-/** Null = the server is to be stopped. Without a successor it keeps running, because it still serves reads. */
+/**
+ * Null = the server is to be stopped. Without a successor it keeps running, because it still serves reads.
+ */
 function whyNotReplaced(k: Keeper): string | null {
   const { registry, role } = k;
   if (role.kind === 'down' && role.server !== 'unknown')
@@ -48,14 +52,19 @@ function whyNotReplaced(k: Keeper): string | null {
   return hasSuccessor(k, registry) ? null : 'no standby could take over safely, so this master keeps running';
 }
 
-/** In any role: a write that hangs costs the worker its local session, and it then reconnects and claims again. */
+/**
+ * Ignores the role: a hung write costs the worker its local session, and it then reconnects and claims again.
+ */
 function isRunningMaster(k: Keeper, registry: Registry): boolean {
   return (
     k.role.kind !== 'rejoining' && registry.master === k.settings.name && ownLink(k).obs?.inRecovery === false
   );
 }
 
-/** The voters that answer are a majority without this node, have every acknowledged commit, and include a candidate. */
+/**
+ * The voters that answer are a majority without this node, have every acknowledged commit, and include a
+ * candidate.
+ */
 function hasSuccessor(k: Keeper, registry: Registry): boolean {
   const others = votersOf(k).flatMap((voter) => {
     const link = linkOf(k, voter.name);

@@ -1,4 +1,4 @@
-/** A dead server that its people look after: its worker starts nothing and brings nothing back, in maintenance and in a pause. */
+/** In maintenance or a pause, the worker neither restarts nor rejoins a stopped server. */
 import { isPausedMaster } from '../lease/pause.js';
 import { due, note, type Turn } from '../links/turn.js';
 import { handoverIn, isInMaintenance } from '../model/plan.js';
@@ -6,14 +6,14 @@ import type { Keeper, Role } from '../model/state.js';
 
 const lookAgainMs = 500;
 
-/** Null = the worker starts it. */
+/** Null = the worker may start the server. */
 export function whyNotStarted(k: Keeper): string | null {
   if (isInMaintenance(k.registry, k.settings.name)) return 'maintenance';
-  // It gave its place away itself: that is no failure to leave alone.
+  // A master that stopped for a switchover has not failed, so it is restarted even in a pause.
   return isPausedMaster(k) && handoverIn(k.registry) === null ? 'the cluster is paused' : null;
 }
 
-/** Whoever works on it starts it; looked at again and again. */
+/** Leaves the start to the operator, and keeps checking the server. */
 export function leaveAlone(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'down' }>): void {
   if (role.saidLeft !== true)
     note(k, turn, 'server-left-alone', { what: 'down', why: whyNotStarted(k) ?? '-' });

@@ -1,6 +1,6 @@
 /**
- * The server beside this worker: lost, crashed, frozen, fenced, started again. What is
- * decided here never needs a write on any server.
+ * Handles a local server that is lost, crashed or hung: inspects it, fences it, and restarts it. No decision
+ * here needs a write on any server.
  */
 
 import { watchWithoutServer } from '../detection/polling.js';
@@ -24,16 +24,17 @@ import { enterRejoin, growingPauseMs, restartPolling } from './rejoin.js';
 
 type Down = Extract<Role, { kind: 'down' }>;
 
-/** The others are electing now; a server that comes up fenced is of no use to them before they are done. */
+/** The other nodes are electing now, and a fenced server is of no use to them until they are done. */
 const restartPauseMs = 500;
-/** A crash is over within milliseconds, and the others wait for the votes. */
+/** Inspect often: a crash is over within milliseconds, and the other nodes are waiting for the votes. */
 const crashPollMs = 15;
-/** Ending the own server is tried again so soon at the latest: the votes are kept until it has worked. */
+/** The longest pause between attempts to kill the local server. The votes are kept until one succeeds. */
 const longestRetirePauseMs = 5000;
 
 /**
- * While sync is wished the names are never empty on a server that may only come back as a standby. A worker that was started beside
- * a dead server does not know the wish, and that server may have been degraded: where sync is off its master takes the hold away.
+ * While sync is desired, a fenced server gets the commit hold. It also gets the hold if the worker knows no
+ * cluster state, because the server may have been a degraded master. If sync is off, the next master lifts
+ * it.
  */
 function fencedNames(k: Keeper): string | null {
   return k.registry === null || k.registry.syncWished > 0 ? holdNames : null;
@@ -57,7 +58,7 @@ export function enterStandby(k: Keeper, suspectAfter: number): void {
   };
 }
 
-/** The own session is gone: find out what became of the server. */
+/** The local session has ended: find out what became of the server. */
 export function enterDown(k: Keeper, turn: Turn, wasMaster: boolean): void {
   const link = ownLink(k);
   note(k, turn, 'server-lost', { failure: link.failure ?? '-', detail: link.detail });
@@ -72,7 +73,7 @@ export function enterDown(k: Keeper, turn: Turn, wasMaster: boolean): void {
   turn.effects.push({ kind: 'inspect-server' });
 }
 
-/** Ends every process of the own server and marks its data directory, then (when asked) starts it as a standby. */
+/** Kills every process of the local server and fences it. decideDown later starts it as a standby. */
 export function retire(k: Keeper, turn: Turn, diverged = false): void {
   k.role = {
     kind: 'down',
@@ -86,7 +87,7 @@ export function retire(k: Keeper, turn: Turn, diverged = false): void {
   turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });
 }
 
-/** The server answers again: whatever it is now, the role begins anew from what it shows. */
+/** The server answers again, so the role is chosen anew from what it shows. */
 function back(k: Keeper, turn: Turn, wasMaster: boolean): void {
   note(k, turn, 'server-back');
   k.role = { kind: 'starting', wasMaster };
@@ -104,10 +105,11 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
     return;
   }
   if (link.session === 'open') return back(k, turn, role.wasMaster);
-  // A pause stands for the lease of a server that cannot be looked at for T only: it may have been down, and be up beside its successor.
+  // A pause replaces the lease for only T while the server cannot be polled. The server may have been down,
+  // and now be running beside its successor.
   const leftAlone =
     role.wasMaster && isLeftAlone(k) && !due(k, turn, role.since + failoverTimeMs(k.settings));
-  // One that was stopped may be started at any moment.
+  // An operator may start a stopped server at any moment.
   const mayWrite = role.server === 'unknown' || role.server === 'stopped-clean';
   if (role.wasMaster && mayWrite && !leftAlone && mustFence(k)) return lapseWhileDown(k, turn);
   switch (role.server) {
@@ -122,8 +124,8 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
       // The standbys still point at a restored master, and would stream its WAL as soon as it runs.
       if (role.diverged === true && livingMaster(k) === undefined) return;
       if (due(k, turn, role.retryAt)) {
-        // Only another rejoin helps there. Whole data are never replaced because their server does not start: a port in use or a wrong
-        // setting keeps the next copy from starting as well.
+        // Only another rejoin repairs an unfinished one. Intact data are never replaced because the server
+        // does not start: a port in use or a wrong setting would stop a fresh copy too.
         const master = role.unfinished === true ? livingMaster(k) : undefined;
         if (master !== undefined)
           return enterRejoin(
@@ -145,7 +147,10 @@ function afterHandover(k: Keeper, turn: Turn, next: HandoverStep): void {
   else if (next === 'retire') retire(k, turn);
 }
 
-/** Sync off and no lease: only the end of the server keeps it from acknowledging beside somebody else. */
+/**
+ * With sync not in effect and no lease, only fencing keeps the server from acknowledging beside another
+ * master.
+ */
 export function mustFence(k: Keeper): boolean {
   return (k.registry?.syncNeeded ?? 0) === 0 && !hasLease(k);
 }
@@ -158,8 +163,9 @@ export function lapseWhileDown(k: Keeper, turn: Turn): void {
 }
 
 /**
- * How long a master's server may say nothing. Others wait T after they last saw it, which may be keepalive_time before it
- * fell silent; with sync off it must be dead by then, since it acknowledges when it wakes up. With sync in effect: T.
+ * How long a master's server may be silent before it is killed: T with sync in effect, otherwise less. The
+ * other nodes wait T from when they last saw it, which may be keepalive_time before it fell silent. Without
+ * sync it must be dead by then, because it would acknowledge commits when it wakes up.
  */
 export function silenceBoundMs(k: Keeper): number {
   const failoverMs = failoverTimeMs(k.settings);
@@ -167,20 +173,25 @@ export function silenceBoundMs(k: Keeper): number {
   return Math.max(failoverMs - k.settings.keepaliveTimeMs, k.settings.leaseTtlMs);
 }
 
-/** A server that runs but does not answer is ended, whatever it is doing. */
+/**
+ * Inspects the server again. A master that runs but stays silent too long is killed, whatever it is doing.
+ */
 function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
   const silentMs = k.now - ownLink(k).lastAlive;
   if (role.wasMaster && silentMs >= silenceBoundMs(k) && !isLeftAlone(k)) {
     note(k, turn, 'server-frozen', { silentMs: Math.round(silentMs) });
     return retire(k, turn);
   }
-  // After a second it is something slower than a crash.
+  // After one second this is not a simple crash, so inspect less often.
   const pauseMs = k.now - role.since < 1000 ? crashPollMs : Math.min(500, k.settings.keepaliveTimeMs / 4);
   role.retryAt = k.now + pauseMs;
   turn.effects.push({ kind: 'inspect-server' });
 }
 
-/** Stopped by somebody: a master keeps its votes for T, since a restart is no failure; nobody is started unasked. */
+/**
+ * After a clean stop a master keeps its votes for T, because a restart is not a failure, and is then fenced.
+ * Any other stopped server is left for the operator to start.
+ */
 function decideStopped(k: Keeper, turn: Turn, role: Down): void {
   const until = role.since + failoverTimeMs(k.settings);
   if ((role.wasMaster || mayHaveLed(k)) && due(k, turn, until)) return retire(k, turn);
@@ -190,7 +201,11 @@ function decideStopped(k: Keeper, turn: Turn, role: Down): void {
   }
 }
 
-/** The master of the row, last seen writable or asked to be: unless it is marked, this worker never resigns, and it is never silent (I21). */
+/**
+ * True if the cluster state names this node as master, and its server was last seen writable or asked to
+ * promote. It must be fenced: until then this worker neither resigns nor falls silent, which blocks elections
+ * (I21).
+ */
 function mayHaveLed(k: Keeper): boolean {
   const { obs } = ownLink(k);
   return k.registry?.master === k.settings.name && obs !== null && (!obs.inRecovery || isAskedToPromote(obs));
@@ -210,17 +225,17 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
         return;
       }
       note(k, turn, 'server-retired');
-      // Whoever gets these votes in the next millisecond must find that with them.
+      // Resign first: a candidate that gets these votes a millisecond later must find the resignation.
       k.resigns = !votesAnotherByItsName(k);
       releaseVotes(k, turn);
-      // Dead for certain, whether or not the news has come through the socket yet.
+      // The server is certainly dead, even if the socket has not reported that yet.
       endSession(k, turn, ownLink(k));
       ownLink(k).obs = null;
       role.server = 'retired';
       role.retryAt = k.now + restartPauseMs;
       return;
     case 'server-started':
-      // Of a handover that was broken off, and the server has been fenced since.
+      // This start belongs to a cancelled switchover, and the server has been fenced since.
       if (role.server === 'retiring' || role.server === 'retire-again' || role.server === 'retired') return;
       if (event.ok) {
         note(k, turn, 'server-started', event.detail === '' ? {} : { detail: event.detail });
@@ -247,8 +262,9 @@ function ingestInspection(
   if (role.server !== 'unknown' && role.server !== 'stopped-clean') return;
   if (server === 'crashed') {
     if (role.saidLeft !== true) note(k, turn, isFenced === true ? 'server-found-fenced' : 'server-crashed');
-    // Without standby.signal it would come up writable: it may only start as a standby that follows nobody.
-    // Its people have T to start it as it is; then the votes are needed where somebody may overrule the pause.
+    // In a pause, the operator has T to restart a crashed master as it is. After T the votes are freed,
+    // because a failover request that overrules the pause needs them. Fencing is needed because a server
+    // without standby.signal would start writable, and it may start only as a standby that follows nobody.
     if (role.wasMaster && isLeftAlone(k) && k.now - role.since < failoverTimeMs(k.settings))
       return leaveAlone(k, turn, role);
     if (role.wasMaster || !standby) return retire(k, turn);
@@ -263,7 +279,10 @@ function ingestInspection(
   if (server === 'running') role.server = 'unknown';
 }
 
-/** The master's own server must answer a *new* connection, or its worker keeps votes for a dead server. Asked twice in T at least. */
+/**
+ * Checks at least twice in T that the master's server accepts a *new* connection. Otherwise the worker could
+ * keep the votes for a dead server.
+ */
 export function probeOwnServer(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'master' }>): void {
   const everyMs = Math.min(k.settings.keepaliveTimeMs, failoverTimeMs(k.settings) / 2);
   if (!due(k, turn, role.probedAt + everyMs)) return;

@@ -1,4 +1,4 @@
-/** The own server is brought back to the master's history: tried anew after growing pauses, what it loses is told. */
+/** Rejoins the local server to the master's history, retries with growing pauses, and reports lost WAL. */
 
 import { followConninfo } from '../detection/following.js';
 import { watchWithoutServer } from '../detection/polling.js';
@@ -20,7 +20,7 @@ export function growingPauseMs(tries: number): number {
   return Math.min(longestPauseMs, 1000 * 2 ** Math.min(tries, 6));
 }
 
-/** The server was started by this worker: what was known of it is void, and the next attempt comes at once. */
+/** After this worker has started the server, forgets the old observation and reconnects at once. */
 export function restartPolling(k: Keeper): void {
   const link = ownLink(k);
   link.failure = null;
@@ -29,13 +29,13 @@ export function restartPolling(k: Keeper): void {
   k.role = { kind: 'starting', asStandby: true };
 }
 
-/** Brings the own server to the master's history. */
+/** Starts a rewind or copy of the local server from the master. */
 export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMode, why: string): void {
   const master = voterNamed(k, source.voter);
   const self = voterNamed(k, k.settings.name);
   const ours = ownLink(k).obs;
   if (master === undefined || self === undefined) return;
-  // A higher ballot than the master's epoch stays: it tells of an election this node was counted in.
+  // Keep a ballot above the master's epoch: it records an election in which this node took part.
   const ballot = Math.max(k.registry?.epoch ?? 0, ours === null ? 0 : ours.ballot);
   const follow = followConninfo(
     self,
@@ -52,7 +52,8 @@ export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMod
     pausedUntil: Number.POSITIVE_INFINITY,
     tries: k.rejoinTries,
   };
-  // A standby whose WAL is gone still has whole data, and the master may die before a copy of it is there.
+  // A standby that only lacks WAL has intact data, and the master may die before the copy is complete. So
+  // those data may be deleted first only if another standby streams.
   const mayEmpty = mode !== 'copy-missing-wal' || hasOtherStandby(k, source);
   turn.effects.push({ kind: 'rejoin-server', source: master.conninfo, mode, follow, mayEmpty });
 }
@@ -67,7 +68,8 @@ export function ingestRejoin(k: Keeper, turn: Turn, role: Rejoining, event: Keep
   if (event.kind !== 'server-rejoined') return;
   noteLost(k, turn, event);
   if (event.ok) {
-    // Counted until it streams: a rejoin that changes nothing must not be repeated without an end.
+    // The count is reset only when the standby streams, so a rejoin that changes nothing is not repeated
+    // endlessly.
     k.rejoinTries += 1;
     note(k, turn, 'rejoined', { tookMs: Math.round(k.now - role.since), detail: event.detail });
     restartPolling(k);
@@ -85,7 +87,7 @@ function noteLost(k: Keeper, turn: Turn, { lost }: Extract<KeeperEvent, { kind: 
   note(k, turn, code, details);
 }
 
-/** What only this server had, as `events` tells it. */
+/** The event that reports the WAL that only this server had. */
 export function tellingOf({
   from,
   to,
@@ -99,7 +101,7 @@ export function tellingOf({
     : { code: 'wal-set-aside', details: { ...part, folder } };
 }
 
-/** After a failed rejoin the server is looked at anew; the growing pause has passed. */
+/** After a failed rejoin and its pause, starts over from the present state of the server. */
 export function decideRejoin(k: Keeper, turn: Turn, role: Rejoining): void {
   watchWithoutServer(k, turn);
   if (!Number.isFinite(role.pausedUntil) || !due(k, turn, role.pausedUntil)) return;

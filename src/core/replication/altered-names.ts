@@ -1,4 +1,7 @@
-/** Names that people set by ALTER SYSTEM on a master, in the place of ours: a new wish, which comes into force step by step like any other. */
+/**
+ * Handles a synchronous_standby_names that an operator set on the master with ALTER SYSTEM, replacing the
+ * worker's value. It becomes the desired configuration, and comes into force step by step like any other.
+ */
 
 import { isSameName, parseStandbyNames } from '../formats/standby-names.js';
 import { isSettled } from '../history/ranking.js';
@@ -9,10 +12,16 @@ import type { Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { holdNames, type Observation, type Registry } from '../model/types.js';
 
-/** Where no row shows that sync was ever on, empty names may always have been so: the row gets so long to be established. */
+/**
+ * If no cluster state shows that sync was ever on, the setting may always have been empty. The cluster state
+ * then gets this long to become established.
+ */
 const benefitOfDoubtMs = 5000;
 
-/** Where this worker has set none yet, what shows may be of the one before. */
+/**
+ * Adopts the current setting as the desired configuration. Does nothing until this worker has set a value
+ * itself, because the setting may come from the previous worker.
+ */
 export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
   if (m.appliedNames === null && m.change === null) return;
   if (names === m.appliedNames || names === holdNames || names === m.wishText) return;
@@ -22,11 +31,13 @@ export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observat
 }
 
 /**
- * The names of a row are set when it is established, which may take for ever. But whoever has read it goes by its promise already, and waits for
- * no lease. True while the hold is not back.
+ * Restores the commit hold if synchronous_standby_names is too weak while a cluster state is pending. The
+ * worker normally sets the value once that state is established, which may never happen. But a candidate that
+ * has read the state already relies on its promise, and waits for no lease. True until the hold is back.
  */
 export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, registry: Registry): boolean {
-  // A change knows it first. Its own names, if they show later than their answer came, are no wish of people.
+  // A running change knows first that its cluster state is established. The value that it sets may show later
+  // than the command's answer, and must not be taken for an operator's.
   const isEstablished = m.establishedVersion === registry.version || m.change?.phase === 'apply';
   if (isEstablished && obs.names === k.safeNames) return false;
   const isEnough = asksEnough(obs, registry.syncNeeded, registry.syncMembers);
@@ -36,14 +47,17 @@ export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, re
   }
   if (isEstablished || !m.filesWork) return false;
   const isMereDoubt = k.safeNames === null && !meetsSync(k);
-  // Names that no row has would be lost under the hold.
+  // A non-empty value that no cluster state records would be lost if the commit hold replaced it.
   if (isMereDoubt && (obs.names !== '' || !due(k, turn, m.since + benefitOfDoubtMs))) return false;
   takeAsWish(k, turn, m, obs);
   send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames });
   return true;
 }
 
-/** The row on its way may promise less than those before it, by which a majority still goes. The names that stood last kept them all. */
+/**
+ * True if the setting asks for less than the last safe value, which satisfied all earlier cluster states. The
+ * pending cluster state may promise less than those, and a majority still goes by them.
+ */
 function asksLess(k: Keeper, obs: Observation): boolean {
   if (k.safeNames === null) return breaksRowOfVoter(k, obs);
   if (obs.names === k.safeNames) return false;
@@ -52,12 +66,14 @@ function asksLess(k: Keeper, obs: Observation): boolean {
   return !asksEnough(obs, before.value.needed, before.value.names);
 }
 
-/** Told by the names, not by rows: the one that they went by need not show on any voter in hand. */
+/** Judged by the value alone, because the cluster state behind it may not show on any held voter. */
 function mayKeepPromise(k: Keeper, names: readonly string[]): boolean {
   return names.some((name) => name === holdNames || votersOf(k).some((one) => isSameName(one.name, name)));
 }
 
-/** Names that were found: people may have set them while no worker ran, or the server did not. */
+/**
+ * Checks a value that this worker found. An operator may have set it while the worker or the server was down.
+ */
 function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
   const looks = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs ?? []);
   const ofEpoch = looks
@@ -65,7 +81,8 @@ function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
     .filter((row) => row.epoch === k.registry?.epoch);
   const isLast = (row: Registry | null) => row?.version === k.registry?.version;
   if (ofEpoch.filter(isLast).length >= neededVotes(k)) return false;
-  // Nobody knows the promise of a row that is out of sight or not replayed yet, and no names keep that of an epoch before (I8).
+  // The promise of a cluster state that is unreachable or not yet replayed is unknown. And no value but the
+  // commit hold keeps the promise of an earlier epoch (I8).
   const isUnknown =
     looks.length < votersOf(k).length || looks.some((look) => !isLast(look.registry) && !isSettled(look));
   if (isUnknown || (ofEpoch.length < neededVotes(k) && meetsSync(k))) return obs.names !== holdNames;

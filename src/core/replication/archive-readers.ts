@@ -1,7 +1,8 @@
 /**
- * Standbys with a restore_command. Where the master of before has archived the file in which the new timeline branches off, PostgreSQL replays
- * that one to its end, and then streams the next file from the new master (P40). Such a standby says that it has flushed what it can never
- * replay, and pg_stat_replication shows nothing odd: only the promotion in its own registry row tells that it took the right branch.
+ * Handles standbys with a restore_command. The old master may have archived the segment in which the new
+ * timeline forks. PostgreSQL then replays that segment to its end, and streams the next one from the new
+ * master (P40). Such a standby reports WAL as flushed that it can never replay, and pg_stat_replication shows
+ * nothing odd. Only the promotion id in the standby's cluster state proves that it took the right branch.
  */
 
 import { hasUnrecordedPromotion } from '../history/ranking.js';
@@ -10,14 +11,17 @@ import type { Turn } from '../links/turn.js';
 import type { Keeper } from '../model/state.js';
 import type { Observation } from '../model/types.js';
 
-/** What it says it has flushed counts for nothing yet. One that was not looked at is taken to be set up like this server. */
+/**
+ * True while the standby's flush position cannot be trusted. A standby that was never polled is assumed to be
+ * configured like this server.
+ */
 export function mayHaveMissedBranch(k: Keeper, name: string): boolean {
   const theirs = linkOf(k, name)?.obs;
   if ((theirs ?? ownLink(k).obs)?.readsArchive !== true) return false;
   return theirs?.registry?.promotionId !== k.registry?.promotionId;
 }
 
-/** Looks at those that stream from here, until they show the promotion. */
+/** Polls the archive readers that stream from here until they show this master's promotion. */
 export function watchArchiveReaders(k: Keeper, turn: Turn, everyMs: number): void {
   for (const { name } of ownLink(k).obs?.replication ?? []) {
     const link = linkOf(k, name);
@@ -25,7 +29,10 @@ export function watchArchiveReaders(k: Keeper, turn: Turn, everyMs: number): voi
   }
 }
 
-/** It has WAL of a timeline whose row it has not replayed, and nothing holds replay up. Where that lasts it has missed the branch. */
+/**
+ * True if the standby has WAL of a timeline whose cluster state it has not replayed, and nothing holds up its
+ * replay. If that lasts, the standby has missed the fork.
+ */
 export function mayNeverSettle(obs: Observation): boolean {
   return obs.readsArchive && obs.readToEnd && !obs.replayHeldUp && hasUnrecordedPromotion(obs);
 }

@@ -1,7 +1,10 @@
 /**
- * A row on a majority is not yet one that every election meets. A candidate streams from the old master until it is promoted, and may flush a row
- * after it has judged by the one before, while that master only believes in its votes. So nothing goes by a row until a majority of the votes
- * has answered since it was seen flushed: whoever takes them later looks later (I16). No clock has a part in that.
+ * A cluster state on a majority can still be missed by an election. A candidate streams from the old master
+ * until it is promoted, so it may flush a cluster state after judging by the previous one, while the old
+ * master wrongly trusts its votes.
+ *
+ * The master therefore acts on a cluster state only when a majority of its votes has answered since the flush
+ * was seen. A candidate that takes those votes later also polls later (I16). This relies on no clock.
  */
 
 import { heldLinks, neededVotes } from '../lease/lease.js';
@@ -12,15 +15,17 @@ import { send, type Turn } from '../links/turn.js';
 import type { Confirmation } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 
-/** To be asked once the row is seen on a majority; renews the votes that have not answered since. */
+/** Call once the cluster state is seen on a majority. Renews the votes that have not answered since. */
 export function isConfirmed(k: Keeper, turn: Turn, row: Confirmation): boolean {
   row.flushedAt ??= k.now;
   let answered = 0;
   for (const link of heldLinks(k)) {
-    // A vote that was lost and had again may have served an election in between: its ballot tells.
+    // A vote that was lost and regained may have served an election in between. The voter's ballot shows
+    // that.
     if (link.vote === null || link.obsDoneAt <= link.vote.grantedAt) observe(k, turn, link, 0);
     else if (!wasHeldAt(link, row.flushedAt)) send(k, turn, link, { kind: 'renew' });
-    // No look: a master has changed something there since, which it does not while a ballot is in doubt.
+    // Without an observation, the master has just changed that voter. It never does so while a ballot is in
+    // doubt.
     else if (link.obs === null || !isOutvoted(k, link.obs)) answered += 1;
   }
   return answered >= neededVotes(k);

@@ -1,7 +1,10 @@
 /**
- * Standbys on a timeline before this server's. One that has more of it than this server branched off from can never follow. Yet each time it asks
- * it shows as streaming for a moment, and tells its own end as flushed: PostgreSQL lets commits up to there go by that (P31). No look tells where
- * the branch is, so such a node is never both pointed here and among the names before it is known to follow.
+ * Handles standbys on an earlier timeline than this server's. A standby with WAL beyond the fork point can
+ * never follow. Yet each time it connects, it shows as streaming for a moment and reports its own end of WAL
+ * as flushed. PostgreSQL then releases commits up to that position (P31).
+ *
+ * No poll shows where the fork is. So until such a node is known to follow, it is never both pointed here and
+ * listed in synchronous_standby_names.
  */
 
 import { isSameName, parseStandbyNames } from '../formats/standby-names.js';
@@ -9,14 +12,15 @@ import { linkOf, ownLink } from '../links/links.js';
 import type { Keeper } from '../model/state.js';
 import { hasFlushed } from '../model/types.js';
 
-/** By the last look at it; one that was never seen may be. */
+/** Judged by the node's last observation. True for a node that was never polled. */
 export function isOnEarlierTimeline(k: Keeper, name: string): boolean {
   return (linkOf(k, name)?.obs?.timeline ?? 0) < (ownLink(k).obs?.timeline ?? 0);
 }
 
 /**
- * All that it was seen to have was sent from here. Less proves nothing: a walsender shows as streaming before the first word of its standby,
- * and one whose connection is dead goes on showing what that standby had then.
+ * True if this server has sent all the WAL that the node was seen to have. Less proves nothing: a walsender
+ * shows as streaming before its standby's first reply, and one with a dead connection keeps its last
+ * positions.
  */
 export function isKnownToFollow(k: Keeper, name: string): boolean {
   const received = linkOf(k, name)?.obs?.received;
@@ -24,7 +28,10 @@ export function isKnownToFollow(k: Keeper, name: string): boolean {
   return received !== undefined && rows.some((row) => row.name === name && hasFlushed(row, received));
 }
 
-/** Would commits go by its word, if it were pointed here? By the row, or by names that have not followed the row yet. */
+/**
+ * Would commits rely on this node's reports if it were pointed here? They would if it is in R, or still in a
+ * synchronous_standby_names that lags behind the cluster state.
+ */
 export function mayConfirmFalsely(k: Keeper, name: string): boolean {
   const { registry } = k;
   if (registry === null || registry.syncWished === 0 || !isOnEarlierTimeline(k, name)) return false;

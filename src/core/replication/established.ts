@@ -1,4 +1,7 @@
-/** Established = on a majority of the voters: flushed, as the master's pg_stat_replication shows, or in the row of a witness. */
+/**
+ * A cluster state is established when a majority of the voters has it. A node has it when the master's
+ * pg_stat_replication shows it flushed, and a witness when it has stored it.
+ */
 
 import type { Lsn } from '../formats/lsn.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
@@ -18,7 +21,7 @@ import {
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isConfirmed } from './confirmation.js';
 
-/** After that long with too few nodes that stream, those that must be copied first are let go. */
+/** After this long with too few streaming nodes, the master frees the nodes that need a fresh copy first. */
 export const unableBoundMs = 10_000;
 
 /** Names of the nodes that have flushed `lsn`, this master included. */
@@ -28,14 +31,15 @@ export function flushedBy(k: Keeper, lsn: Lsn): ReadonlySet<string> {
   return new Set([k.settings.name, ...names]);
 }
 
-/** Is that node sent this server's history? */
+/** Does this server send its own history to that node? */
 export function isServed({ replication }: Observation, name: string): boolean {
   return replication.some((row) => row.name === name && isOnThisHistory(row));
 }
 
 /**
- * With sync off a node takes itself for left behind if a witness has a newer row than it. So whoever streams gets the row
- * first; one that has not flushed it within the bound counts as lost.
+ * True once every streaming node has flushed `lsn`, or `boundMs` has passed and the rest count as lost. With
+ * sync off, a node considers itself left behind if a witness has a newer cluster state. So streaming nodes
+ * get each cluster state before the witnesses do.
  */
 export function hadItsTime(k: Keeper, lsn: Lsn, since: number, boundMs: number): boolean {
   const nodes = new Set(votersOf(k).map(({ name }) => name));
@@ -43,15 +47,18 @@ export function hadItsTime(k: Keeper, lsn: Lsn, since: number, boundMs: number):
   return rows.every((row) => row.state !== 'streaming' || hasFlushed(row, lsn)) || k.now - since >= boundMs;
 }
 
-/** The look that shows `lsn` on a majority and on enough of the set. */
+/** The condition for a poll that waits until `lsn` is on a majority and on enough members of R. */
 export function awaitFlush(k: Keeper, lsn: Lsn, sync: SyncRow): Awaited {
-  // Witnesses that are in hand are told of the row meanwhile.
+  // Held witnesses are sent the cluster state meanwhile.
   const witnesses = heldVoters(k).filter(({ kind }) => kind === 'witness').length;
   const standbys = neededVotes(k) - 1 - witnesses;
   return { kind: 'flushed', lsn, count: Math.max(standbys, sync.needed) };
 }
 
-/** Who streams from here. Of a host that vanished the server believes so for wal_sender_timeout. */
+/**
+ * The nodes that stream from here. Skips a host that vanished, which the server lists until
+ * wal_sender_timeout.
+ */
 export function namesStreaming(k: Keeper): Set<string> {
   const isSilent = (name: string) => {
     const link = linkOf(k, name);
@@ -64,8 +71,8 @@ export function namesStreaming(k: Keeper): Set<string> {
 }
 
 /**
- * Do enough nodes stream from here, whatever they have flushed yet? A node whose log went on beyond the point where this
- * history left its own keeps its connection, asks again and again, and gets nowhere: it never shows as streaming.
+ * Do enough nodes stream from here, whatever they have flushed so far? A node with WAL beyond the fork point
+ * keeps its connection and retries in vain. It never shows as streaming.
  */
 export function canEstablish(k: Keeper): boolean {
   const names = namesStreaming(k).add(k.settings.name);
@@ -74,7 +81,9 @@ export function canEstablish(k: Keeper): boolean {
   return able.length >= neededVotes(k);
 }
 
-/** Judged by rows asked for after `since`, so that an old look cannot establish a new write. */
+/**
+ * Judged only by a poll sent at or after `since`, so that an old observation cannot establish a new write.
+ */
 export function isEstablished(k: Keeper, lsn: Lsn, since: number, row: Registry): boolean {
   const link = ownLink(k);
   if (link.obs === null || link.obsAt < since) return false;
@@ -83,7 +92,7 @@ export function isEstablished(k: Keeper, lsn: Lsn, since: number, row: Registry)
   return nodes.length + keepersOf(k, row).length >= neededVotes(k);
 }
 
-/** Every version of the row seen here is on its way to a majority or there. */
+/** Tracks each version of the local cluster state from pending to established. */
 export function trackEstablished(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
   const own = ownLink(k);
   const version = obs.registry?.version ?? -1;
@@ -102,7 +111,7 @@ export function trackEstablished(k: Keeper, turn: Turn, m: Master, obs: Observat
   observe(k, turn, own, 20);
 }
 
-/** The row that this master reads on its own server (hadItsTime). */
+/** May the witnesses be sent the master's local cluster state yet? See hadItsTime. */
 export function mayWitnessesHave(k: Keeper, { pending }: Master): boolean {
   if (pending === null || (k.registry?.syncWished ?? 0) > 0) return true;
   return hadItsTime(k, pending.lsn, pending.since, failoverTimeMs(k.settings));

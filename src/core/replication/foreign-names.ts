@@ -1,6 +1,7 @@
 /**
- * Names that no registered node has: a pg_receivewal, or a mistake. No failover goes by them, and the registry says that sync is off. They are in
- * force while whoever has them streams; commits wait for that one no longer than T, as for any standby.
+ * Handles a synchronous_standby_names that names no registered node: a pg_receivewal, or a mistake. No
+ * failover relies on it, and the cluster state says that sync is off. The value stays in force while those
+ * clients stream. As with any standby, commits wait for them for at most T.
  */
 
 import { isSameName, parseStandbyNames, type StandbyNames } from '../formats/standby-names.js';
@@ -13,9 +14,9 @@ import { failoverTimeMs, type Observation } from '../model/types.js';
 export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
   const own = ownLink(k);
   const { wishText, filesWork } = m;
-  // Empty ones are ours where nobody has those that are wished.
+  // An empty value was set by this worker if the desired standbys do not stream.
   m.appliedNames = obs.names === '' && m.unservedSince !== null ? '' : null;
-  // Others than these have just been set by people, and are read next.
+  // Any other value was just set by an operator, and is read next.
   if (wishText === null || !filesWork || !isIdle(own) || (obs.names !== '' && obs.names !== wishText)) return;
   const parsed = parseStandbyNames(wishText);
   if (parsed.kind !== 'parsed' || parsed.value.names.length === 0) return;
@@ -23,7 +24,8 @@ export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Obs
   m.unservedSince = isServed ? null : (m.unservedSince ?? k.now);
   if (isServed !== (obs.names === '')) return;
   if (m.unservedSince !== null && !due(k, turn, m.unservedSince + failoverTimeMs(k.settings))) return;
-  // They may be ours, of a node that was removed: until the row that ends sync is established somebody may be elected by the one before (I16).
+  // The value may be the worker's, naming a node that was removed. Until the cluster state that ends sync is
+  // established, a candidate may be elected by the previous one (I16).
   if (!isServed && m.establishedVersion !== k.registry?.version) return;
   if (send(k, turn, own, { kind: 'set-names', names: isServed ? alteredNames(m) : '' }))
     own.obsAt = Number.NEGATIVE_INFINITY;
@@ -34,7 +36,10 @@ function streamsEnough({ names, needed }: StandbyNames, { replication }: Observa
   return replication.filter(({ name, state }) => state === 'streaming' && isNamed(name)).length >= needed;
 }
 
-/** What the user has set by ALTER SYSTEM, whose place ours have taken. Null = it is in the files. */
+/**
+ * The value that an operator set with ALTER SYSTEM and the worker replaced. Null = use the configuration
+ * files.
+ */
 export function alteredNames({ wishText, fileWish }: Master): string | null {
   return wishText === null || wishText === '' || wishText === fileWish ? null : wishText;
 }

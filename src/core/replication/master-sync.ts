@@ -1,4 +1,4 @@
-/** The master's synchronous set: what the user wishes, what is alive, which step comes next. */
+/** Manages the master's synchronous set: the desired configuration, the live standbys, and the next step. */
 
 import { streamsFrom } from '../detection/suspicion.js';
 import { isSameName, parseStandbyNames } from '../formats/standby-names.js';
@@ -36,10 +36,12 @@ import {
   syncRowOf,
 } from './sync-plan.js';
 
-/** How often the server's files are read for a changed wish; a hint reads them at once. */
+/** How often the configuration files are read for a new desired configuration. A hint reads them at once. */
 const wishEveryMs = 5000;
 
-/** What a master last saw when there was nothing to change: while it sees the same, there is nothing. */
+/**
+ * The inputs of the last turn that found nothing to change. While they stay the same, the work is skipped.
+ */
 const atRest = new WeakMap<
   Master,
   { readonly obs: Observation; readonly registry: Registry; readonly wish: Wish }
@@ -52,7 +54,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   if (m.wishText === null || due(k, turn, m.wishAt + wishEveryMs)) {
     if (m.change === null && send(k, turn, own, { kind: 'read-wish' })) m.wishAt = k.now;
   }
-  // A change under way ends first, and so does a hold that it left.
+  // First finish a change that is under way, and lift a commit hold that it left.
   const wish = wishOf(k, turn, m, registry) ?? (m.change === null && obs.names !== holdNames ? null : noWish);
   if (wish === null) return reconcileForeignNames(k, turn, m, obs);
   m.wishedMembers = wish.members;
@@ -60,7 +62,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   noteAsync(k, turn, m, registry);
   if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(own)) return;
   const managed = isManaged(registry) || m.appliedNames !== null;
-  // The hold of a first change that was abandoned: where nothing was managed yet, the user's own names come back.
+  // An abandoned first change left its commit hold. Nothing is managed yet, so restore the operator's value.
   const isLeftOver = !managed && obs.names === holdNames;
   if (isLeftOver && send(k, turn, own, { kind: 'set-names', names: alteredNames(m) })) {
     own.obsAt = Number.NEGATIVE_INFINITY;
@@ -96,15 +98,19 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   walkSyncChange(k, turn, m, wish);
 }
 
-/** By its people, who said so before: commits need not wait T for it, nor an election for the end of that work. */
+/**
+ * True if a node in maintenance is down. The operator announced that, so commits need not wait T for the
+ * node, and an election need not wait for the maintenance to end.
+ */
 function isTakenDown(k: Keeper, registry: Registry, obs: Observation, name: string): boolean {
   if (!isInMaintenance(registry, name) || linkOf(k, name)?.session === 'open') return false;
   return !obs.replication.some((row) => isSameName(row.name, name));
 }
 
 /**
- * While a cluster is being registered the user's own setting stays as it is: for T, and as long as a wished standby streams that is registered
- * and has no vote yet. Afterwards what is missing is missing, and commits must not wait for it for ever.
+ * While a cluster is being registered, the operator's setting is left alone: for T, and then as long as a
+ * desired standby streams that is registered but not yet a voter. After that a missing standby counts as
+ * lost, because commits must not wait for ever.
  */
 function isSettingUp(k: Keeper, turn: Turn, m: Master, obs: Observation, wish: Wish): boolean {
   if (!due(k, turn, m.since + failoverTimeMs(k.settings))) return true;
@@ -119,14 +125,15 @@ function isSettingUp(k: Keeper, turn: Turn, m: Master, obs: Observation, wish: W
 }
 
 /**
- * Who is no voter yet cannot be held in an election, which would wait for it in vain. And one that has left R to be replaced stays out: each row
- * that let it in again would be missing on the witnesses for a moment, and without them it cannot leave the voters.
+ * Only a voter may join R: an election holds voters only, and would wait in vain for any other member. A node
+ * that has left R to be replaced stays out. Each cluster state that readmitted it would be missing on the
+ * witnesses for a moment, and without them the node cannot leave the voters.
  */
 function mayJoin(k: Keeper, m: Master, registry: Registry, name: string): boolean {
   const voter = votersOf(k).find((one) => one.name === name);
   if (voter === undefined || !isReplaced(registry, name)) return voter !== undefined;
-  // Where the others are no majority that votes and gets what is written it cannot leave, maybe for long: else commits would not wait for a
-  // standby that is there.
+  // The node cannot leave until the other voters are a majority that votes and receives writes, which may
+  // take long. Meanwhile it may join R, or commits would not wait for a standby that is available.
   const others = votersOf(k).filter((one) => one !== voter);
   const flushed = flushedBy(k, m.establishedLsn);
   const held = heldVoters(k).filter((one) => one !== voter);
@@ -135,8 +142,8 @@ function mayJoin(k: Keeper, m: Master, registry: Registry, name: string): boolea
 }
 
 /**
- * The server that is to be replaced streams, and nobody else by its name. Where it cannot leave the voters yet it stays in R as well:
- * else commits would not wait for a standby that is there.
+ * True if the server that is to be replaced still streams, and no other server does under its name. It stays
+ * in R until it can leave the voters, or commits would not wait for a standby that is available.
  */
 function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
   const link = linkOf(k, name);
@@ -145,7 +152,7 @@ function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
   return streamsFrom(link.obs, self) && obs.replication.filter((row) => row.name === name).length === 1;
 }
 
-/** Streams and is close enough that waiting for it under hold is short. */
+/** True if the standby streams and lags so little that waiting for it under the commit hold is short. */
 function streams(obs: Observation, name: string): boolean {
   const near = 16n * 1024n * 1024n;
   return obs.replication.some(
@@ -158,8 +165,8 @@ function streams(obs: Observation, name: string): boolean {
 }
 
 /**
- * A server that came back shows no WAL receiver, while the connection that it had before is still listed here. Until that ends it would
- * become a member, and whoever is elected next would have to wait for it.
+ * True if a standby shows no WAL receiver. After its restart, pg_stat_replication may still list its old
+ * connection. That entry would make it a member of R, and the next election would have to wait for it.
  */
 function deniesStream(k: Keeper, turn: Turn, name: string): boolean {
   const link = linkOf(k, name);
@@ -169,7 +176,10 @@ function deniesStream(k: Keeper, turn: Turn, name: string): boolean {
   return true;
 }
 
-/** Names other than the row's: ours come back after an interrupted change; a user's ALTER SYSTEM is a new wish. */
+/**
+ * Sets synchronous_standby_names to match the cluster state, for example after an interrupted change. A value
+ * from an operator's ALTER SYSTEM becomes the desired configuration.
+ */
 function restoreNames(
   k: Keeper,
   turn: Turn,
@@ -180,7 +190,7 @@ function restoreNames(
 ): boolean {
   const expected = namesForRow(registry, wish.method);
   if (obs.names === expected && !k.namesInDoubt) {
-    // Off: what people set from now on is theirs, as where sync never was on.
+    // With sync off, the setting belongs to the operator again, as if sync had never been on.
     m.appliedNames = isManaged(registry) ? expected : null;
     return false;
   }
@@ -191,12 +201,12 @@ function restoreNames(
   return sent;
 }
 
-/** Has a worker the say over the names? Else they are the user's own. */
+/** Does the worker manage synchronous_standby_names? Otherwise the setting belongs to the operator. */
 function isManaged(registry: Registry | null): boolean {
   return registry !== null && (registry.syncWished > 0 || registry.syncMembers.length > 0);
 }
 
-/** Asked for in every step, changed hardly ever. */
+/** Cached, because every step needs the result and it rarely changes. */
 function resolved(k: Keeper, m: Master, text: string, registry: Registry): ReturnType<typeof resolveWish> {
   const { nodes } = registry;
   if (m.resolved?.text !== text || m.resolved.nodes !== nodes)
@@ -205,7 +215,8 @@ function resolved(k: Keeper, m: Master, text: string, registry: Registry): Retur
 }
 
 /**
- * The wish resolved for this master. Null while it is not known, and where it names no node and none was in force (foreign-names.ts).
+ * The desired configuration, resolved for this master. Null while it is unknown, and if it names no node and
+ * none was in force before (foreign-names.ts).
  */
 function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | null {
   if (m.wishText === null) return null;
@@ -213,7 +224,7 @@ function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | nu
   if (wish.kind === 'wish' && !namesNobody(wish)) return wish;
   const kept = resolveWish(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);
   const isKept = kept.kind === 'wish' && kept.members.length > 0;
-  // Whom the names in force meant was removed: nobody is left, and everybody may lead.
+  // Every node that the setting named was removed. Sync is then off, and any node may become master.
   if (wish.kind === 'wish' && isManaged(registry) && !isKept) return { ...noWish, text: wish.text };
   if (m.refusedWish !== m.wishText) {
     m.refusedWish = m.wishText;
@@ -225,7 +236,9 @@ function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | nu
   return isKept ? kept : null;
 }
 
-/** Told when it is so: a row on no majority lets no commit through. */
+/**
+ * Reports degraded or restored sync once the cluster state is established. No commit is released before that.
+ */
 function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   if (m.establishedVersion !== registry.version) return;
   const isAsync = registry.syncWished > 0 && registry.syncNeeded === 0 && registry.syncMembers.length > 0;
@@ -258,27 +271,34 @@ export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): 
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy') k.safeNames = arrived.command.names;
   const before = m.change;
   ingestSyncChange(k, turn, m, arrived);
-  // What was seen before the change says nothing any more.
+  // The observation from before the change is stale.
   if (before !== null && m.change === null) observe(k, turn, ownLink(k), 0);
 }
 
-/** Sync is off, and other names are in effect than the files have, none of them ours: an ALTER SYSTEM of the user. */
+/**
+ * Detects an operator's ALTER SYSTEM while sync is off: the value in effect comes from neither the
+ * configuration files nor the worker.
+ */
 function isAltered({ registry }: Keeper, m: Master, file: string | null, effective: string): boolean {
   if (registry === null || isManaged(registry)) return false;
   if (m.appliedNames !== null || m.change !== null) return false;
-  // Those of the files: after a RESET of the user, or a promotion. Only empty ones leave a wish that the registry remembers.
+  // The files' value is in effect after an operator's RESET or a promotion. It replaces the desired
+  // configuration, unless it is empty and the cluster state remembers one.
   if (effective === (file ?? ''))
     return (effective !== '' || registry.syncWish === '') && m.wishText !== effective;
   return effective !== '' && !effective.includes(holdNames);
 }
 
-/** The server's own files win; where they are silent, the registry remembers. First adoption takes what is in effect. */
+/**
+ * Chooses the desired configuration: the local configuration files first, then what the cluster state
+ * remembers, then the value in effect.
+ */
 function ingestWish(k: Keeper, turn: Turn, m: Master, answer: Extract<Answer, { kind: 'wish' }>): void {
   const { file, effective } = answer;
   const known = k.registry?.syncWish ?? '';
   const first = m.fileWish === undefined;
   const changed = !first && m.fileWish !== file;
-  // Files with a mistake say nothing: when it is mended they are read for the first time.
+  // Files with an error are ignored. Once they are fixed, they count as read for the first time.
   m.fileWish = answer.readable ? file : undefined;
   const altered = !first && !changed && isAltered(k, m, file, effective);
   if (!first && !changed && !altered) return;
@@ -289,7 +309,7 @@ function ingestWish(k: Keeper, turn: Turn, m: Master, answer: Extract<Answer, { 
   const text = changed ? (file ?? '') : altered ? effective : remembered;
   if (text === m.wishText) return;
   m.wishText = text;
-  // Written while this node was master: it means whom it names.
+  // The value was written while this node was master, so no name in it stands for the former master.
   if (changed) m.oldMaster = null;
   if (text !== known) note(k, turn, 'sync-wish', { wish: text });
 }

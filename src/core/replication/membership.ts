@@ -1,4 +1,6 @@
-/** Voters in force follow what add_node and del_node ask for: one at a time, each on a majority before the next. */
+/**
+ * Changes the voters as add_node and del_node ask: one at a time, each change established before the next.
+ */
 
 import { isAskedToPromote } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
@@ -22,16 +24,17 @@ export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
 }
 
 /**
- * While this server was down an operator may have said so on a standby, in a session that is still open. That word counts for one version of the
- * row (I29), so the same row is written once more.
+ * While this server was down, an operator may have made a failover request on a standby, in a session that is
+ * still open. A request applies to one version of the cluster state (I29), so writing a new version voids it.
  */
 function outdateFailoverRequests(k: Keeper, turn: Turn, m: Master): boolean {
   return m.beganPausedAt === k.registry?.version && write(k, turn, votersOf(k));
 }
 
 /**
- * The row gets to no majority for T, but the voters in it are those of a row that did. Then one of them may be what holds it up: a witness that is
- * another server now, beside a node that must be copied and whose vote is needed until somebody else votes.
+ * True if the cluster state has reached no majority for T, but has the same voters as an established one. One
+ * of those voters may be the obstacle. An example is a witness that was replaced by another server, together
+ * with a node that needs a fresh copy but whose vote cannot be spared yet.
  */
 function isHeldUp(
   k: Keeper,
@@ -46,7 +49,9 @@ function isHeldUp(
   );
 }
 
-/** Rows in which the voters are the nodes as they are registered: asked for in every step, and hardly ever otherwise. */
+/**
+ * Caches whether the voters equal the registered nodes. Every step asks, and the answer is nearly always yes.
+ */
 const settled = new WeakMap<Registry, boolean>();
 
 function isSettledMembership(registry: Registry): boolean {
@@ -59,7 +64,7 @@ function isSettledMembership(registry: Registry): boolean {
   return answer;
 }
 
-/** Reached in the same way, too. */
+/** True if the voter also has the registered conninfo, seqno and database. */
 function isAsWished(voter: Voter, wished: Voter | undefined): boolean {
   if (wished === undefined) return false;
   const { conninfo, seqno, database } = wished;
@@ -76,8 +81,9 @@ function changeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boo
     return voter !== undefined && !isAsWished(voter, node);
   });
   if (changed !== undefined) {
-    // Its session begins anew, and may not come about: a wrong conninfo must not cost the majority, nor two right ones at once. Where every vote
-    // is needed at all times, as with two nodes, waiting would not help.
+    // The voter's session is reopened, which may fail. So wait until its vote can be spared: neither a wrong
+    // conninfo nor two changes at once may cost the majority. Waiting is useless if every vote is always
+    // needed, as with two nodes.
     const canWait = changed.name !== k.settings.name && voters.length > neededVotes(k);
     if (canWait && !canSpare(k, changed)) return false;
     return write(
@@ -101,27 +107,31 @@ function changeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boo
   return false;
 }
 
-/** Null = nobody is to be removed; else whether something was done for it. */
+/** Null = no voter is to be removed. Otherwise, whether a step towards a removal was taken. */
 function removeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boolean | null {
   const removed = votersOf(k).filter(
     (voter) => voter.name !== k.settings.name && !registry.nodes.some((wished) => isSameVoter(wished, voter)),
   );
-  // Any of them: without one that votes the others may be no majority, and without one that is gone they are.
+  // Try each of them. Removing a live voter may leave no majority, while removing a dead one does leave one.
   return removed.length === 0 ? null : removed.some((voter) => removeVoter(k, turn, m, registry, voter));
 }
 
 /**
- * The present row: who streams and has it gets what is written next, and a witness that keeps it is told. A node that was cut off
- * a moment ago shows as streaming for a while: without the present row it could be elected by a witness that has left since.
+ * True if the voter has the present cluster state, and so will get the next one. Streaming alone is not
+ * enough: a node that was just cut off still shows as streaming. Without the present cluster state it could
+ * be elected by a witness that has left since.
  */
 function has(k: Keeper, m: Master, voter: Voter, registry: Registry): boolean {
   if (voter.kind === 'witness') return keepsRow(k, voter, registry);
   return flushedBy(k, m.pending?.lsn ?? m.establishedLsn).has(voter.name);
 }
 
-/** Overlapping majorities: before a set is written a majority of it votes for this master and can flush what it writes. */
+/**
+ * Before a set of voters is written, a majority of it must vote for this master and receive its writes. That
+ * makes the old and the new majorities overlap.
+ */
 function carries(k: Keeper, m: Master, voters: readonly Voter[], registry: Registry): boolean {
-  // Strict also where two nodes alone would need one: half of the old set must not be left with its majority.
+  // Strict even for two nodes, which would need only one vote: half of the old set must not keep a majority.
   const needed = majorityOf(voters, 'strict');
   const held = voters.filter((voter) => {
     const link = linkOf(k, voter.name);
@@ -131,12 +141,12 @@ function carries(k: Keeper, m: Master, voters: readonly Voter[], registry: Regis
   return held.length >= needed && flushing.length >= needed;
 }
 
-/** In force, not only asked for. */
+/** True if the node is a voter in force, and not merely registered. */
 export function isVoter(k: Keeper, name: string): boolean {
   return votersOf(k).some((voter) => voter.name === name);
 }
 
-/** Do the others carry on without that voter? */
+/** Would the other voters be a working majority without this one? */
 export function canLeave(k: Keeper, m: Master, name: string): boolean {
   const { registry } = k;
   if (registry === null) return false;
@@ -148,11 +158,15 @@ export function canLeave(k: Keeper, m: Master, name: string): boolean {
   );
 }
 
-/** First out of R (master-sync does that), its overrides reset while its vote is held, then out of the voters. */
+/**
+ * Removes a voter in three steps: it leaves R (master-sync.ts), its commit hold is lifted while its vote is
+ * held, and it leaves the voters.
+ */
 function removeVoter(k: Keeper, turn: Turn, m: Master, registry: Registry, removed: Voter): boolean {
   if (registry.syncNeeded > 0 && registry.syncMembers.includes(removed.name)) return false;
   const link = removed.kind === 'node' ? linkOf(k, removed.name) : undefined;
-  // Who is writable keeps the hold, or the commits that wait there would succeed; and who was asked to promote may still leave recovery.
+  // A writable server keeps the commit hold, or its waiting commits would succeed. So does a server that was
+  // asked to promote, because it may still leave recovery.
   if (
     link?.obs?.inRecovery &&
     isVoteGood(k, link) &&
@@ -176,13 +190,18 @@ function write(k: Keeper, turn: Turn, voters: readonly Voter[]): boolean {
   return send(k, turn, ownLink(k), { kind: 'write-voters', voters: voters.map(withoutPlan) });
 }
 
-/** What is planned for a node is looked up in the nodes: a copy would be out of date. */
+/**
+ * Drops maintenance, priority, pause and request. They are read from the nodes, and a copy would go stale.
+ */
 function withoutPlan(voter: Voter): Voter {
   const { maintenance: _m, priority: _p, pause: _q, request: _r, ...rest } = voter;
   return rest;
 }
 
-/** is_nextmaster: first living node of the wish, else the lowest seqno that lives. is_sync: the wished nodes. */
+/**
+ * Writes is_nextmaster (the first live node of the desired configuration, else the live node with the lowest
+ * seqno) and is_sync (the nodes of the desired configuration).
+ */
 function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   const wished = m.wishedMembers;
   const heirs = successorsOf(k, m, registry);
@@ -198,7 +217,7 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
   note(k, turn, 'next-master', { next: next ?? 'nobody' });
 }
 
-/** Who would be the next master, best first: the wished standbys, then the rest by seqno. */
+/** The possible successors, best first: the desired standbys, then the rest by seqno. */
 function successorsOf(k: Keeper, m: Master, registry: Registry): Successors {
   const { wishedMembers: wished } = m;
   if (m.successors?.nodes === registry.nodes && m.successors.wished === wished) return m.successors;

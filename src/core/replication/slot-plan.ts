@@ -1,19 +1,21 @@
 /**
- * What is to be done about the keeper's replication slots on one server, from one look at it and, on a standby, one at its master.
+ * Plans the changes to pgkeeper's replication slots on one server, from a poll of that server and, on a
+ * standby, a poll of its master.
  *
- * Each node has a slot on each other node. On the master a slot in use moves by itself. On a standby nobody uses them, so its worker
- * moves them to where the master's are: whoever becomes master then has the WAL that any node still wants. A slot never moves back.
+ * Each node has a slot on each other node. On the master, a slot in use advances by itself. On a standby the
+ * slots are unused, so the worker advances them to the positions of the master's slots. The next master then
+ * has the WAL that any node still needs. A slot never moves back.
  */
 import type { Lsn } from '../formats/lsn.js';
 import { isManagedSlot, slotNameOf } from '../formats/slot-names.js';
 
 export interface Slot {
   readonly name: string;
-  /** Somebody streams by it. */
+  /** A client streams through this slot. */
   readonly active: boolean;
   /** Its WAL was removed, since it held more than max_slot_wal_keep_size. */
   readonly lost: boolean;
-  /** By the word of a standby with hot_standby_feedback: rows that vacuum may not remove. */
+  /** The slot has an xmin from a standby's hot_standby_feedback, which keeps vacuum from removing rows. */
   readonly holdsRows: boolean;
   /** null = it holds no WAL. */
   readonly restart: Lsn | null;
@@ -21,9 +23,9 @@ export interface Slot {
 
 export interface SlotPoll {
   readonly inRecovery: boolean;
-  /** The keeper's slots only. */
+  /** Only pgkeeper's slots. */
   readonly slots: readonly Slot[];
-  /** What each node that streams from this server has on its disk, by name. */
+  /** The flush position of each node that streams from this server, by name. */
   readonly streams: ReadonlyMap<string, Lsn>;
 }
 
@@ -35,7 +37,7 @@ export interface OwnSlotPoll extends SlotPoll {
   readonly redo: Lsn;
   /** primary_slot_name; '' = none. */
   readonly streamsBy: string;
-  /** It streams, and by that name. */
+  /** The server streams, and uses that slot. */
   readonly receives: boolean;
 }
 
@@ -51,15 +53,16 @@ export interface SlotNode {
   /** The setting manage_slots. */
   readonly manages: boolean;
   /**
-   * Every other node was seen to have the slot of this one: it is streamed by only then. A node whose worker makes none (of an older
-   * release, or with manage_slots off) could else become master, and its worker point a standby at it that names what is not there.
+   * Every other node was seen to have this node's slot. Only then does this node use it. Otherwise a node
+   * that creates no slots (an older release, or manage_slots off) could become master, and re-point a standby
+   * whose primary_slot_name does not exist there.
    */
   readonly isEverywhere: boolean;
-  /** In maintenance: from where and by what it streams is for those who work on it. */
+  /** The node is in maintenance, so its source and its primary_slot_name are left to the operator. */
   readonly isLeftAlone: boolean;
 }
 
-/** `master`: the look at the master, on a standby that reaches it. */
+/** `master` is the poll of the master, on a standby that reaches it. */
 export function planSlots(
   own: OwnSlotPoll,
   master: SlotPoll | null,
@@ -78,7 +81,7 @@ export function planSlots(
   ];
 }
 
-/** A node that was removed, or manages no slots, only lets go of what there is. */
+/** A node that was removed, or that manages no slots, only gives up its existing slots. */
 export function takesPart(nodes: readonly string[], node: Pick<SlotNode, 'name' | 'manages'>): boolean {
   return node.manages && nodes.includes(node.name);
 }
@@ -87,27 +90,28 @@ function actionsFor(own: OwnSlotPoll, master: SlotPoll | null, node: string): re
   const name = slotNameOf(node);
   const slot = own.slots.find((one) => one.name === name);
   if (slot === undefined) return [{ kind: 'make', slot: name }];
-  // Whoever uses it moves it.
+  // An active slot is advanced by its client.
   if (slot.active) return [];
   if (slot.lost) return [{ kind: 'remake', slot: name, since: 'lost' }];
-  // Left from when this server was master: nobody would ever take that word back, and the master gets it from here.
+  // The xmin dates from when this server was master. Nothing would clear it, and feedback passes it to the
+  // master.
   if (own.inRecovery && slot.holdsRows) return [{ kind: 'remake', slot: name, since: 'holds-rows' }];
   if (slot.restart === null) return [];
   const to = own.inRecovery ? positionOnMaster(own, master, node) : own.streams.get(node);
   return to !== undefined && to > slot.restart ? [{ kind: 'advance', slot: name, to }] : [];
 }
 
-/** From where on the node may want WAL; undefined = not known, so everything is kept. */
+/** The position from which the node may need WAL. undefined = unknown, so all WAL is kept. */
 function positionOnMaster(own: OwnSlotPoll, master: SlotPoll | null, node: string): Lsn | undefined {
-  // A former master is rewound to the last checkpoint before the histories part, and reads on from there.
+  // A former master is rewound to the last checkpoint before the fork, and replays from there.
   if (node === own.master) return own.redo;
   if (master === null) return undefined;
   const slot = master.slots.find((one) => one.name === slotNameOf(node) && !one.lost);
-  // Where the master keeps nothing for it, this server need not either.
+  // If the master keeps no WAL for the node, this server need not either.
   return slot?.restart ?? master.streams.get(node) ?? own.redo;
 }
 
-/** Every change of primary_slot_name makes the WAL receiver start anew. */
+/** Chooses this server's primary_slot_name. Every change of it restarts the WAL receiver. */
 function ownName(
   own: OwnSlotPoll,
   master: SlotPoll | null,
@@ -116,14 +120,15 @@ function ownName(
   isEverywhere: boolean,
 ): readonly SlotAction[] {
   const { streamsBy } = own;
-  // Somebody's own choice.
+  // The operator chose this slot.
   if (streamsBy !== '' && !isManagedSlot(streamsBy)) return [];
   const none: readonly SlotAction[] = streamsBy === '' ? [] : [{ kind: 'stream-by', slot: '' }];
   if (!isMember) return none;
   if (!own.inRecovery || master === null) return [];
   const slot = master.slots.find((one) => one.name === slotNameOf(name) && !one.lost);
   if (slot !== undefined && streamsBy === slot.name) return [];
-  // Only one that streams from that very master: in an election it may be another server already, and that may lack the slot.
+  // Only if this standby streams from the polled master. In an election it may already follow another server,
+  // which may lack the slot.
   if (isEverywhere && slot !== undefined && !slot.active && master.streams.has(name))
     return [{ kind: 'stream-by', slot: slot.name }];
   return own.receives ? [] : none;

@@ -1,4 +1,7 @@
-/** Walks one step of the synchronous set on a running master, phase by phase (see sync-plan.ts for why it is safe). */
+/**
+ * Carries out one change of the synchronous set on the master, phase by phase. sync-plan.ts says why it is
+ * safe.
+ */
 
 import type { Lsn } from '../formats/lsn.js';
 import { tellWitnesses } from '../lease/witness.js';
@@ -20,9 +23,11 @@ import {
 } from './established.js';
 import { describeSync, namesFor, type SyncStep, syncRowOf } from './sync-plan.js';
 
-/** Under hold commits wait: a change that does not get through in this time is abandoned, the old names come back. */
+/**
+ * Commits wait under the commit hold, so a change is abandoned after this time and the old setting restored.
+ */
 const holdBoundMs = 3000;
-/** Pause after a change under hold that was abandoned, so that writes get their turn. */
+/** The pause after an abandoned change under the commit hold, so that commits get their turn. */
 const abandonPauseMs = 5000;
 
 export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: SyncStep): void {
@@ -62,13 +67,14 @@ function abandon(k: Keeper, turn: Turn, master: Master, why: string): void {
   master.changeAfter = change.path === 'under-hold' ? k.now + abandonPauseMs : k.now;
 }
 
-/** Does what the present phase needs. Every phase either sends one command or waits for a look at the own server. */
+/** Runs the present phase. Every phase either sends one command or waits for a poll of the local server. */
 export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish): void {
   const { change } = master;
   if (change === null) return;
   const link = ownLink(k);
   if (change.sent && isIdle(link)) {
-    // The row has been read since, and the names follow whichever stands there. All else can be asked for again.
+    // The command got no answer. A write is abandoned: the cluster state has been read since, and the setting
+    // will follow whichever version is there. Any other command can be repeated.
     if (change.phase === 'write') return abandon(k, turn, master, unanswered);
     change.sent = false;
   }
@@ -104,14 +110,15 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
 }
 
 /**
- * Nobody acknowledges commits any more, and the row that would let them through without standbys gets to no majority: who is there has to be
- * copied before it can follow, and this master needs its vote.
+ * True if no standby acknowledges commits, and the cluster state that would release them cannot reach a
+ * majority. The remaining nodes need a fresh copy before they can follow, but this master needs their votes.
  */
 export function isStuck(k: Keeper, turn: Turn, { change, pending }: Master): boolean {
   const names = ownLink(k).obs?.names;
-  // Degraded before: writes go on.
+  // Sync was already degraded, so commits go on.
   if (names === '') return false;
-  // Without a change: after a gap in the lease nothing is changed before the row is established once more, and the hold may be left over.
+  // A master can be stuck without a change. After a gap in the lease, nothing changes until the cluster state
+  // is established again, and a commit hold may be left over.
   if (change === null && (pending === null || (names !== holdNames && isServed(k)))) return false;
   if (
     change !== null &&
@@ -133,12 +140,17 @@ function unprovenText({ phase, unproven }: SyncChange): string {
   return phase === 'prove' && unproven !== '' ? ` (${unproven})` : '';
 }
 
-/** The row that switches sync off comes to whoever streams first, as every row does while it is off. */
+/**
+ * May the witnesses have this cluster state yet? One that switches sync off goes to the streaming nodes
+ * first, like every cluster state while sync is off.
+ */
 function mayBeKept(k: Keeper, { target, since }: SyncChange, lsn: Lsn): boolean {
   return target.wished > 0 || hadItsTime(k, lsn, since, holdBoundMs);
 }
 
-/** L = the flush position read after the hold was proven; k members of the new R must have it. */
+/**
+ * Waits until k members of the new R have the flush position that was read after the commit hold was proven.
+ */
 function flushPhase(k: Keeper, turn: Turn, change: SyncChange): void {
   const link = ownLink(k);
   observe(k, turn, link, 5);
@@ -157,7 +169,7 @@ export function ingestSyncChange(k: Keeper, turn: Turn, master: Master, arrived:
   if (change === null) return;
   const { command, answer } = arrived;
   if (command.kind === 'set-names' && answer.kind === 'busy') {
-    // Its files have a mistake: nothing comes into force there before somebody mends it.
+    // The configuration files have an error. No setting takes effect until an operator fixes it.
     if (change.phase === 'hold') abandon(k, turn, master, answer.detail ?? 'the names did not take effect');
     else change.sent = false;
   } else if (change.phase === 'hold' && command.kind === 'set-names') enter(change, 'prove');
@@ -174,7 +186,8 @@ export function ingestSyncChange(k: Keeper, turn: Turn, master: Master, arrived:
     change.lsn = answer.lsn;
     change.since = k.now;
   } else if (change.phase === 'write' && answer.kind === 'busy') {
-    // Not written, so everything is as before: better the old names again than commits that wait for somebody's psql.
+    // Nothing was written. Restore the old setting, so that commits do not wait for a lock in somebody's
+    // psql.
     abandon(k, turn, master, answer.detail ?? 'the registry is locked');
   } else if (change.phase === 'apply' && command.kind === 'set-names') {
     note(k, turn, 'sync-changed', {

@@ -1,11 +1,14 @@
 /**
- * Which synchronous set to aim for and which step leads there. Pure values.
+ * Pure functions that choose the synchronous set to aim for, and the next step towards it.
  *
- * The server asks k_c acknowledgements out of C; the registry says k_r of R. At every instant C is a subset of R and
- * k_r <= k_c, and every commit acknowledged so far is on at least k_r members of R. Two paths keep that true:
- *   registry-first  (k lowered, members only added, sync off): registry, established, then the setting.
- *   under-hold      (everything else): hold proven -> nothing is acknowledged any more -> the new R has flushed all there
- *                   is -> registry, established -> the new setting.
+ * The server waits for k_c acknowledgements out of C, and the cluster state promises k_r of R. At every
+ * instant C is a subset of R, k_r <= k_c, and every acknowledged commit is on at least k_r members of R. Two
+ * paths keep that true:
+ *
+ * - registry-first (k is lowered, members are only added, or sync goes off): establish the cluster state,
+ * then change the setting.
+ * - under-hold (everything else): prove the commit hold, wait until the new R has flushed all WAL, establish
+ * the cluster state, then change the setting.
  */
 
 import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/standby-names.js';
@@ -15,7 +18,10 @@ import { holdNames, type Registry, type Voter } from '../model/types.js';
 
 export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
 
-/** Reads a wish. A list that names the present master but not the former one means the former one now. */
+/**
+ * Resolves a desired configuration to nodes. If the list names the present master but not the former one,
+ * that name now stands for the former master.
+ */
 export function resolveWish(
   text: string,
   self: string,
@@ -48,14 +54,16 @@ export function resolveWish(
   };
 }
 
-/** Names that no registered node has: a pg_receivewal, or a mistake. No failover can go by them. */
+/**
+ * True if no listed name is a registered node: a pg_receivewal, or a mistake. No failover can rely on those.
+ */
 export function namesNobody({ needed, members }: Wish): boolean {
   return needed > 0 && members.length === 0;
 }
 
 /**
- * Is that list of this server's files the wish in force, but for its own name in the place of a former master's? Who that was is not
- * known any more when a worker is started anew.
+ * Does the list in this server's files equal the desired configuration in force, except that it has this
+ * node's name in place of a former master's? A restarted worker no longer knows who that master was.
  */
 export function isSameWish(file: string, inForce: string, self: string): boolean {
   const [ours, theirs] = [parseStandbyNames(file), parseStandbyNames(inForce)];
@@ -74,13 +82,13 @@ export function syncRowOf(registry: Registry): SyncRow {
   };
 }
 
-/** synchronous_standby_names of a master for a registry row. Degraded and off: empty. */
+/** The master's synchronous_standby_names for a cluster state. Empty when sync is degraded or off. */
 export function namesFor(row: SyncRow, method: Wish['method']): string {
   if (row.needed === 0) return '';
   return formatStandbyNames({ method, needed: row.needed, names: row.members });
 }
 
-/** The same for the row as it is: asked for in every step of a master. */
+/** A cache for namesForRow, which a master calls in every step. */
 const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; readonly names: string }>();
 
 export function namesForRow(registry: Registry, method: Wish['method']): string {
@@ -92,7 +100,7 @@ export function namesForRow(registry: Registry, method: Wish['method']): string 
   return names;
 }
 
-/** Where to go: wished members that stream (new ones) or have not been lost for T (old ones). */
+/** The set to aim for: desired nodes that stream, and present members that have not been lost for T. */
 export function desiredSync(
   current: SyncRow,
   wish: Wish,
@@ -104,7 +112,8 @@ export function desiredSync(
     current.members.includes(name) && current.needed > 0 ? !lost(name) : streams(name),
   );
   const needed = Math.min(wish.needed, usable.length);
-  // Nobody left: degraded keeps R, which names those who may hold acknowledged commits.
+  // With no member left, sync is degraded and R is kept: it names the nodes that may have acknowledged
+  // commits.
   const members = needed === 0 ? current.members.filter(registered) : usable;
   return { wish: wish.text, members, needed, wished: wish.needed };
 }
@@ -124,7 +133,7 @@ export interface SyncStep {
   readonly target: SyncRow;
 }
 
-/** The next step from `current` towards `desired`; null when there. */
+/** The next step from `current` towards `desired`. Null if they are equal. */
 export function nextSyncStep(current: SyncRow, desired: SyncRow): SyncStep | null {
   if (isSameSync(current, desired)) return null;
   if (desired.wished === 0) return { path: 'registry-first', target: desired };

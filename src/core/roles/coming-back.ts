@@ -1,4 +1,4 @@
-/** How a standby that is fenced, on a lost branch or stuck gets behind the master again. */
+/** Brings a standby back to the master when it is fenced, has diverged, or cannot stream. */
 
 import { followsNobody, isPointedAt } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
@@ -15,43 +15,50 @@ import { isServed } from '../replication/established.js';
 import { endWrongReceiver, followsDeadEnd, hasLeftSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
 
-/** Tries in vain make it longer, up to here. The source may have been out of reach all that time, and is there now. */
+/** Each failed rejoin doubles the wait, up to this limit. A master that was long unreachable may be back. */
 const longestStrayBoundMs = 120_000;
 
-/** How long a standby that should stream from the master may not do so before it is brought back by force. */
+/** How long a standby may fail to stream from the master before it is rewound or copied. */
 function strayBoundMs(k: Keeper): number {
   const firstMs = Math.max(5000, 2 * k.settings.keepaliveTimeMs);
   return Math.max(firstMs, Math.min(longestStrayBoundMs, firstMs * 2 ** k.rejoinTries));
 }
 
 const replayBoundMs = 30_000;
-/** A lost branch is certain: it must not stream from whoever next answers at the address it points to. */
+/**
+ * The wait is short when divergence is certain: the standby must not stream from whichever server next
+ * answers at its primary_conninfo.
+ */
 const otherHistoryMs = 2000;
 
-/** How long a node stays because it is missed: whoever is gone for good must not keep it out of the cluster. */
+/**
+ * How long a rejoin waits while the majority needs this node. A voter that is gone for good must not keep
+ * this node out of the cluster.
+ */
 const missedBoundMs = 30_000;
-/** And while another one is brought back, with which the source gets its majority. */
+/** The same limit while another node rejoins first, which will give the master its majority. */
 const afterOtherBoundMs = 60_000;
 
-/** What there is to know of this node beside the master that it should stream from. */
+/** What is known about this standby and the master that it should stream from. */
 interface Stray {
   readonly role: Standby;
   readonly master: Link;
   readonly masterVoter: Voter;
   readonly theirs: Observation;
   readonly ours: Observation;
-  /** The master's row is of another promotion. */
+  /** The master's cluster state has another promotion id than this standby's. */
   readonly lacksPromotion: boolean;
-  /** It has replayed something since the turn before. */
+  /** The standby has replayed WAL since the previous turn. */
   readonly moves: boolean;
   /**
-   * pg_rewind would see nothing to do where the timeline number is the same, so it is not asked. A promotion without a row
-   * has the row of the history before it: nothing else tells that it cannot follow.
+   * The standby needs a fresh copy: pg_rewind finds nothing to do when the timeline numbers are equal. After
+   * an unrecorded promotion the cluster state is still that of the earlier history, so only this flag shows
+   * that the standby cannot follow.
    */
   readonly otherHistory: boolean;
 }
 
-/** Fenced, on a lost branch, or stuck: rejoin. True when nothing else is to be decided in this turn. */
+/** Rejoins a standby that is fenced, diverged or stuck. True when nothing else is to be decided this turn. */
 export function comeBack(
   k: Keeper,
   turn: Turn,
@@ -62,8 +69,9 @@ export function comeBack(
 ): boolean {
   const masterVoter = votersOf(k).find((voter) => voter.name === master.voter);
   if (masterVoter === undefined) return false;
-  // This node was counted in a later election than this master's: it waits for that one's outcome, but not behind a candidate that may be
-  // copied from another history. Not in one of that master's own claims, which come to nothing as long as this node cannot follow it.
+  // A ballot above the master's epoch means that this node took part in a later election. The node waits for
+  // the outcome, but leaves a candidate that may be copied from another history. It does not wait for a claim
+  // of this master, because that claim fails as long as this node cannot follow.
   const isOwnClaim = theirs.names === holdNames && isPointedAt(ours, masterVoter);
   if (ours.ballot > (theirs.registry?.epoch ?? 0) && !isOwnClaim) {
     if (!followsDeadEnd(k, turn, role, ours)) return false;
@@ -84,7 +92,7 @@ export function comeBack(
   return ours.fenced ? unfence(k, turn, stray) : returnToMaster(k, turn, stray);
 }
 
-/** What it has on its disk is replayed first, however long that takes; only a replay that stands still counts against it. */
+/** Restarts the wait while the standby replays its local WAL. Only a replay that stands still uses it up. */
 function noteReplay(k: Keeper, { role, ours, moves }: Stray): void {
   role.replayedTo = ours.replayed;
   if (moves && ours.walReceiver === null && !isSettled(ours) && role.strayedSince !== null)
@@ -93,14 +101,16 @@ function noteReplay(k: Keeper, { role, ours, moves }: Stray): void {
 
 function unfence(k: Keeper, turn: Turn, stray: Stray): boolean {
   const { role, theirs, ours, otherHistory } = stray;
-  // The row of a source under hold may have been passed by, and the one that tells so be among what is not replayed here.
+  // The cluster state of a master under the commit hold may be outdated, and the newer one may be in WAL that
+  // this standby has not replayed yet.
   if (theirs.names === holdNames && !(isSettled(ours) || ours.waitsForWal)) return false;
   role.strayedSince ??= k.now;
   const until = role.strayedSince + replayBoundMs;
-  // An election made it follow again: the mark goes by the hand that holds its vote, nothing needs to be rewound.
+  // An election has re-pointed this standby. The holder of its vote clears the fence, and no rewind is
+  // needed.
   const follows = streamsFrom(ours, stray.masterVoter) && !stray.lacksPromotion;
   if (follows && !due(k, turn, until)) return false;
-  // Which history this is shows once all of it is replayed; a replay that hangs must not keep it out for ever.
+  // The history is known only when all WAL is replayed. The wait is limited, because replay may hang.
   const unknown = isOtherHistory(ours, theirs) && !isSettled(ours);
   if (unknown && !due(k, turn, until)) return true;
   return rejoin(k, turn, stray, modeFor(unknown || otherHistory), 'fenced, and a newer master exists');
@@ -108,16 +118,18 @@ function unfence(k: Keeper, turn: Turn, stray: Stray): boolean {
 
 function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
   const { role, master, masterVoter, ours, lacksPromotion, otherHistory } = stray;
-  // One that has just started follows whom its files name, who may have been copied from another history by the same number.
+  // A standby that has just started follows the server named in its files. That server may since have been
+  // copied from another history with the same timeline number.
   if (otherHistory && !followsNobody(ours) && ownYouthMs(k) > 0) leaveDeadEnd(k, turn, role, ours);
-  // One that is refused again and again shows as streaming in up to half of the looks (P34).
+  // A standby that the master keeps refusing shows as streaming in up to half of the polls (P34).
   const getsOn = !lacksPromotion || stray.moves || isServed(stray.theirs, k.settings.name);
   const streaming = streamsFrom(ours, masterVoter) && getsOn;
   if (streaming) k.rejoinTries = 0;
   const isPointedHere = streaming || isPointedAt(ours, masterVoter);
   const isStray = !streaming && (isPointedHere || lacksPromotion || otherHistory);
   if (isStray) endWrongReceiver(k, turn, role, ours);
-  // It asks for WAL when it has replayed what it has. A delay, a pause or a query that holds that up is no lack of WAL.
+  // A standby asks for more WAL only when it has replayed what it has. So it does not lack WAL while an apply
+  // delay, a replay pause or a query holds up its replay.
   if (!isStray || (!isSettled(ours) && !mayNeverSettle(ours))) {
     role.strayedSince = null;
     role.saidStrayed = false;
@@ -125,7 +137,7 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
   }
   role.strayedSince ??= k.now;
   if (!due(k, turn, role.strayedSince + (otherHistory ? otherHistoryMs : strayBoundMs(k)))) return false;
-  // One long record may be replayed all that time.
+  // Replaying one large WAL record can take the whole wait.
   if (!isSettled(ours) && !ours.waitsForWal) return false;
   const wal = otherHistory ? 'there' : findMissingWal(k, turn, role, master, ours);
   if (!lacksPromotion && !otherHistory && !role.saidStrayed) {
@@ -142,7 +154,7 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
       'copy-missing-wal',
       'the master has removed the WAL that this server needs',
     );
-  // The same history: nothing that a rewind could mend. Rights, the network: a matter for people.
+  // With the same history a rewind fixes nothing. An operator must check privileges and the network.
   if (wal === 'asking' || (!lacksPromotion && !otherHistory)) return false;
   const why = isSettled(ours) ? 'does not stream from the master' : 'cannot replay what the master sends';
   return rejoin(k, turn, stray, modeFor(isOtherHistory(ours, stray.theirs)), why);
@@ -151,11 +163,11 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
 const modeFor = (otherHistory: boolean): RejoinMode =>
   otherHistory ? 'copy-other-history' : 'rewind-or-copy';
 
-/** Waits for a majority of others first, and for its own vote. */
+/** Starts the rejoin once the other voters are a majority and this worker holds the local vote. */
 function rejoin(k: Keeper, turn: Turn, stray: Stray, mode: RejoinMode, why: string): true {
   const { role, ours, masterVoter } = stray;
   if (isMissed(k, turn, stray)) {
-    // Whom it follows may be copied before its turn comes.
+    // While this standby waits, the server that it follows may be copied before its turn comes.
     if (followsDeadEnd(k, turn, role, ours)) leaveDeadEnd(k, turn, role, ours);
     else if (ownLink(k).vote !== null) releaseVotes(k, turn);
   } else if (mayLeave(k, turn)) {
@@ -166,10 +178,12 @@ function rejoin(k: Keeper, turn: Turn, stray: Stray, mode: RejoinMode, why: stri
 }
 
 /**
- * What is half rewound or copied when its source dies starts no more: two of three in that state, and nobody can be elected
- * though all servers run. Where the row of the source is on a majority, that majority is not among them; with sync wished the source is under
- * hold until then. While it is, a node leaves if those that answer are a majority without it, and of several that must leave the
- * first by number does.
+ * True while the rejoin must wait because the majority needs this node.
+ *
+ * A half-rewound or half-copied server cannot start if its source dies. With two of three nodes in that
+ * state, nobody can be elected. There is no such risk once the source's cluster state is on a majority, and
+ * with sync desired the source is under the commit hold until then. During that hold, a node leaves only if
+ * the voters that answer are a majority without it. Of several such nodes, the lowest seqno leaves first.
  */
 function isMissed(k: Keeper, turn: Turn, { role, master, masterVoter, theirs }: Stray): boolean {
   const voters = votersOf(k);
@@ -196,11 +210,12 @@ function isMissed(k: Keeper, turn: Turn, { role, master, masterVoter, theirs }: 
     role.missed = null;
     return false;
   }
-  // Not by its epoch: a source that finds no majority claims anew, each time in another one.
+  // Keyed by name, not by epoch: a source without a majority claims again and again, each time in a new
+  // epoch.
   const source = master.voter;
   if (role.missed?.source !== source) role.missed = { source, since: k.now, said: false };
   const { since, said } = role.missed;
-  // Sessions that are only being opened are not worth a word.
+  // Log only after 2 s, because the sessions may still be opening.
   if (!said && due(k, turn, since + 2000)) {
     role.missed.said = true;
     note(k, turn, 'rejoin-waits', { staying: staying.length, voters: voters.length, needed });

@@ -1,4 +1,6 @@
-/** How a standby's own worker takes it away from its source: with the own vote in hand, and until the stream is over. */
+/**
+ * Disconnects the local standby from its source. The worker holds the local vote until the stream has ended.
+ */
 
 import { followsNobody, isPointedAt, nowhereConninfo } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
@@ -11,21 +13,26 @@ import { due, send, type Turn } from '../links/turn.js';
 import type { Keeper, Standby } from '../model/state.js';
 import type { Observation } from '../model/types.js';
 
-/** Where the files have a mistake it takes no effect. */
+/**
+ * The change is repeated at this interval, because it has no effect while a configuration file has an error.
+ */
 const leaveAgainMs = 1000;
-/** How long a source that is not writable may stay so before who follows its unfinished promotion leaves it. */
+/**
+ * How long a standby waits for a source with an unfinished promotion to become writable before leaving it.
+ */
 const deadEndMs = 300;
 
 /**
- * It followed a promotion that never got its row, or one that another has overtaken. Whoever was promoted may be copied from another
- * master, whose timeline can have the same number: this server must not stream from it then, so it is pointed nowhere before.
+ * True if this standby followed a promotion that was never recorded, or that a later one has superseded. The
+ * promoted server may be copied from another master whose timeline has the same number. This standby must not
+ * stream from it then, so it is pointed at nobody first.
  */
 export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation): boolean {
   const source = votersOf(k).find((voter) => voter.name !== k.settings.name && isPointedAt(ours, voter));
   const link = source === undefined ? undefined : linkOf(k, source.name);
   const isUnfinished = hasUnrecordedPromotion(ours) && link?.obs?.inRecovery !== false;
   const isOvertaken = k.registry !== null && isLostBranch(ours, k.registry);
-  // An address that no voter has any more may still lead to the server that had it.
+  // An address that no longer belongs to a voter may still lead to the server that had it.
   const isKnown = link !== undefined || hasSource(ours);
   if (!isKnown || !isSettled(ours) || !(isUnfinished || isOvertaken)) {
     role.deadEndSince = null;
@@ -49,8 +56,10 @@ export function leaveDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observa
 }
 
 /**
- * Before its data are given up. What looks like a lost branch may be a promotion that is about to write its row, and counts who has flushed that,
- * with or without a vote. So the stream ends first, and a look after that shows all that this server has confirmed.
+ * Ends the stream before the standby's data are discarded, and is true once it has ended. What seems a lost
+ * branch may be a promotion that is about to write its cluster state. That master counts every standby that
+ * flushes it, with or without its vote. Only a poll after the stream has ended shows all that this server has
+ * confirmed.
  */
 export function hasLeftSource(k: Keeper, turn: Turn, role: Standby, ours: Observation): boolean {
   const own = ownLink(k);
@@ -66,8 +75,9 @@ export function hasSource(obs: Observation): boolean {
 }
 
 /**
- * A server that is rewound or copied has no vote, and its data are no data meanwhile. So it leaves only with its own vote
- * in hand: then no majority counts on it. (Of a server that has just started nobody has the vote.)
+ * A node may leave for a rewind or copy only while its worker holds the local vote, because then no majority
+ * counts on it. Meanwhile the server has no vote and no usable data. A server that has just started may leave
+ * too, since nobody has its vote.
  */
 export function mayLeave(k: Keeper, turn: Turn): boolean {
   if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0) return isSeenWithVote(k, turn);
@@ -76,7 +86,10 @@ export function mayLeave(k: Keeper, turn: Turn): boolean {
   return false;
 }
 
-/** Until the vote was in hand an election could be fought here: neither its ballot nor what it brought may be overlooked. */
+/**
+ * Requires a poll sent since the grant of the local vote. Until then an election could use this server, and
+ * its ballot and WAL must not be overlooked.
+ */
 function isSeenWithVote(k: Keeper, turn: Turn): boolean {
   const own = ownLink(k);
   if (seenSince(own, own.vote?.grantedAt ?? own.openedAt)) return true;
@@ -85,8 +98,8 @@ function isSeenWithVote(k: Keeper, turn: Turn): boolean {
 }
 
 /**
- * A WAL receiver that keeps streaming from somebody else although primary_conninfo says otherwise (paused or blocked
- * replay keeps the old stream alive): only this worker can end that process.
+ * Ends a WAL receiver that streams from another server than primary_conninfo names. Paused or blocked replay
+ * keeps the old stream alive, and only the local worker can end that process.
  */
 export function endWrongReceiver(
   k: Keeper,

@@ -1,6 +1,6 @@
 /**
- * The master's decisions while it holds the lease: keep it, tend the nodes whose votes it holds, keep the registry on a
- * majority. The synchronous set is master-sync.ts, membership is membership.ts.
+ * The decisions of a master that holds the lease: renew it, reconcile the nodes whose votes it holds, and
+ * keep the cluster state on a majority. The synchronous set and the voters are managed in replication/.
  */
 
 import { isPointedAt } from '../detection/following.js';
@@ -47,7 +47,7 @@ import { isStuck } from '../replication/sync-change.js';
 import { decideHandover, ingestHandover } from '../switchover/switchover.js';
 import { reconcileStandby } from './reconcile-standbys.js';
 
-/** How often the master looks at its own server: this is how soon a lost or returned standby is noticed. */
+/** How often the master polls the local server, and so how soon it notices a lost or returned standby. */
 function ownPollMs(k: Keeper): number {
   return Math.min(1000, k.settings.keepaliveTimeMs / 2);
 }
@@ -61,13 +61,14 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   const until = leaseUntil(k);
   if (until <= k.now && !goesOnPaused(k, turn, m)) return lapse(k, turn, m);
   if (until > k.now) {
-    // After a gap there is a claim, in a pause too: it finds out whether anything is newer.
+    // A gap in the lease is followed by a claim, even in a pause. The claim finds out whether a newer epoch
+    // exists.
     if (m.lapsedAt !== null) return startElection(k, turn, 'claim', k.now, k.now);
     m.leaseUntil = until;
     wake(k, turn, until);
   }
   if (own.obs !== null && seenSince(own, m.since) && own.obs.inRecovery) {
-    // Somebody turned this server into a standby: it is no master whatever the registry says.
+    // Somebody has turned this server into a standby. It is not master, whatever the cluster state says.
     releaseVotes(k, turn);
     k.role = { kind: 'starting' };
     return;
@@ -77,7 +78,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     return retire(k, turn);
   }
   wake(k, turn, m.ownAliveAt + failoverTimeMs(k.settings));
-  // Before anybody is tended: by the row of another master no ballot looks too high any more.
+  // Check this before reconciling standbys: against another master's cluster state, no ballot seems too high.
   if (isOverruled(k, own.obs)) {
     note(k, turn, 'newer-master', { master: k.registry?.master ?? 'nobody', epoch: k.registry?.epoch ?? 0 });
     return retire(k, turn);
@@ -91,15 +92,17 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   if (fought !== undefined && leftOver === false) return noteOutvoted(k, turn, m, fought);
   for (const link of k.links.values()) {
     const isNew = isNewlyHeld(link);
-    // All of them: one that is pointed here meanwhile would show no such ballot any more.
+    // Skip every voter with a higher ballot, because re-pointing it would overwrite that ballot.
     const isInDoubt = leftOver === null && link.obs !== null && isOutvoted(k, link.obs);
     observe(k, turn, link, isNew ? 0 : link === own ? ownPollMs(k) : everyMs);
     if (link !== own && m.lapsedAt === null && !isNew && !isInDoubt) reconcileStandby(k, turn, link);
   }
-  // In doubt nothing is changed: what is written on a voter of that election is not in the row that may be there.
+  // Change nothing while a ballot is in doubt. That election may have produced a cluster state that lacks
+  // what this master would write on its voters.
   if (m.lapsedAt !== null || leftOver === null) return;
   if (own.obs === null || !seenSince(own, m.since)) return;
-  // A commit of this worker can outlive its session, and with it that session's vote: until the own vote is had again what is read here may be old.
+  // A commit of this worker can outlive its session, and keeps that session's vote until it ends. So the
+  // cluster state read here may be stale until the worker holds the local vote again.
   if (votersOf(k).length > 1 && !knowsOwnRow(k)) return;
   if (own.obs.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
   endPause(k, turn);
@@ -113,7 +116,11 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   decideMembership(k, turn, m);
 }
 
-/** Votes and guard go only when commits wait for certain: the row that switched sync on may be on no majority, and names that show prove nothing (P12). */
+/**
+ * Gives up the votes and stands the guard down, but only when commits are certain to wait. The cluster state
+ * that switched sync on may not be on a majority, and the visible synchronous_standby_names proves nothing
+ * (P12).
+ */
 function giveWay(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
   if (m.holdProven || (k.registry?.syncNeeded ?? 0) > 0) return letOthersLeave(k, turn);
   const isShown = names === holdNames;
@@ -121,22 +128,29 @@ function giveWay(k: Keeper, turn: Turn, m: Master, { names }: Observation): void
 }
 
 /**
- * Votes that were lost and had again one after the other leave no gap that this worker notices. Yet somebody may have had a majority
- * meanwhile, and been promoted: only an epoch above that ballot is newer than the row that may be there.
+ * A master can lose and regain its votes one by one without seeing a gap in its lease. Another node may have
+ * had a majority meanwhile, and been promoted. Only an epoch above that ballot is certain to be newer than
+ * the cluster state that node may have written.
  */
 function noteOutvoted(k: Keeper, turn: Turn, m: Master, { voter, obs }: Link): void {
   note(k, turn, 'outvoted', { voter, ballot: obs?.ballot ?? 0 });
   reclaimOrRetire(k, turn, m);
 }
 
-/** Another one was elected while this worker believed in its votes, or, of two nodes alone, did not see it. The newer epoch stays. */
+/**
+ * True if another node is master of a newer epoch, which wins. It was elected while this worker still trusted
+ * its votes or, in a cluster of two nodes, could not see it.
+ */
 function isOverruled(k: Keeper, obs: Observation | null): boolean {
   const { registry } = k;
   if (registry === null || !obs?.registry || registry.master === k.settings.name) return false;
   return registry.epoch > obs.registry.epoch;
 }
 
-/** The voters, then nodes that ask to become one (their vote is needed before they count), without those that leave. */
+/**
+ * The votes to ask for: of voters, then of nodes waiting to become voters, whose votes must be held before
+ * they are added. Nodes that are leaving for a rejoin are skipped.
+ */
 function unheld(k: Keeper, turn: Turn, m: Master): readonly Voter[] {
   const found: Voter[] = [];
   for (const voter of everybody(k.registry).values()) {
@@ -145,17 +159,20 @@ function unheld(k: Keeper, turn: Turn, m: Master): readonly Voter[] {
   return found;
 }
 
-/** How long a node may not stream before its vote is left to its own worker, which may have to copy it afresh. */
+/**
+ * How long a node may fail to stream before its vote is left to its own worker, which may have to copy it.
+ */
 const strayMs = 10_000;
 
-/** At first its vote is free for so long, and later for a moment now and then. */
+/** The vote of such a node is left free for leaveFirstMs at first, then for leaveMs in every leaveEveryMs. */
 const leaveFirstMs = 5000;
 const leaveMs = 600;
 const leaveEveryMs = 15_000;
 
 /**
- * Its worker tries for the vote four times a second. Whoever does not take it (the worker is gone, streaming is refused) votes on: without that
- * vote this master would fall with the next node that restarts.
+ * True while the node's vote is left free for its worker, which asks four times a second. If the worker does
+ * not take it (it is gone, or streaming is refused), the master takes the vote back. Otherwise the master
+ * would lose its majority when the next node restarts.
  */
 function mayLeaveNow(k: Keeper, turn: Turn, m: Master, voter: Voter): boolean {
   if (!leaves(k, m, voter)) return false;
@@ -167,19 +184,19 @@ function mayLeaveNow(k: Keeper, turn: Turn, m: Master, voter: Voter): boolean {
   return !due(k, turn, round + leaveMs);
 }
 
-/** A node that waits to be rewound or copied: needed no longer once the majority holds without its vote. */
+/** True if the node waits to be rewound or copied, and the master has a majority without its vote. */
 function leaves(k: Keeper, m: Master, voter: Voter): boolean {
   if (voter.kind !== 'node' || voter.name === k.settings.name) return false;
   const obs = linkOf(k, voter.name)?.obs;
   if (!obs?.inRecovery || isInMaintenance(k.registry, voter.name)) return false;
-  // It replays what it has first, however long that takes.
+  // A standby first replays the WAL that it has, however long that takes.
   if (!obs.fenced && !isSettled(obs) && !mayNeverSettle(obs)) return false;
   if (!obs.fenced && k.now - (m.streamingAt.get(voter.name) ?? m.since) < strayMs) return false;
   const ours = ownLink(k).obs;
   const self = voterNamed(k, k.settings.name);
   if (ours === null || self === undefined || isOutvoted(k, obs)) return false;
   if (obs.fenced) return !streamsFrom(obs, self) && canSpare(k, voter);
-  // Pointed elsewhere: it has to be pointed here first, by whoever holds its vote.
+  // A standby that points elsewhere must first be re-pointed here, by the holder of its vote.
   return (isPointedAt(obs, self) || isOtherHistory(obs, ours)) && canSpare(k, voter);
 }
 
@@ -197,9 +214,10 @@ function lapse(k: Keeper, turn: Turn, m: Master): void {
 }
 
 function reclaimOrRetire(k: Keeper, turn: Turn, m: Master): void {
-  // Votes that were lost before their time (their servers restarted) can be had again once these are lease_ttl old.
+  // Votes that were lost because their servers restarted are granted again when those have been up for
+  // lease_ttl.
   if ((k.registry?.syncNeeded ?? 0) > 0) return enterReclaim(k, turn, Math.max(k.now, m.leaseUntil));
-  // The votes that are left go when the server is dead: with them another one could be elected beside it.
+  // Keep the remaining votes until the server is dead. They could elect another master while it still runs.
   retire(k, turn);
 }
 
@@ -223,8 +241,9 @@ export function ingestMaster(
 }
 
 /**
- * A standby counts as streaming while it has flushed everything or its flush position moves. pg_stat_replication
- * alone proves nothing: it lists a host that vanished, or whose disk hangs, until wal_sender_timeout.
+ * A standby counts as streaming while it has flushed everything or its flush position moves.
+ * pg_stat_replication alone proves nothing: it lists a host that vanished, or whose disk hangs, until
+ * wal_sender_timeout.
  */
 function noteStreaming(k: Keeper, m: Master, obs: Observation): void {
   for (const { name, flushLsn } of obs.replication.filter(isOnThisHistory)) {
@@ -238,11 +257,11 @@ function noteStreaming(k: Keeper, m: Master, obs: Observation): void {
   }
 }
 
-/** connected: a standby streams. async: sync is wished, and writes go on without. */
+/** The state name of a master. connected: a standby streams. async: sync is degraded, and commits go on. */
 export function masterState(k: Keeper, _m: Master): string {
   const { registry } = k;
   const isDegraded = registry !== null && registry.syncWished > 0 && registry.syncNeeded === 0;
-  // Under hold commits wait all the same.
+  // Under the commit hold, commits wait even when sync is degraded.
   if (isDegraded && registry.voters.length > 1 && ownLink(k).obs?.names !== holdNames) return 'master:async';
   for (const row of ownLink(k).obs?.replication ?? []) {
     if (row.state !== 'streaming' || linkOf(k, row.name) === undefined) continue;

@@ -1,12 +1,14 @@
-/** Does the master still have the WAL that this standby needs next? Where it does not, only a fresh copy helps. */
+/**
+ * Checks whether the master still has the WAL that this standby needs next. If not, only a fresh copy helps.
+ */
 
 import { due, isIdle, send, type Turn } from '../links/turn.js';
 import type { Arrived, Keeper, Link, Standby } from '../model/state.js';
 import type { Observation } from '../model/types.js';
 
-/** restore_command may fetch from an archive what the master has removed: then the position moves within this time. */
+/** restore_command may fetch the removed WAL from an archive. If so, the position moves within this time. */
 const archiveBoundMs = 15_000;
-/** The same where it is at work again and again, or hangs. */
+/** The same limit for a restore_command that keeps running or hangs. */
 const slowArchiveBoundMs = 600_000;
 const askEveryMs = 5000;
 
@@ -25,7 +27,7 @@ export function findMissingWal(
   const { goneSince } = role.wal;
   if (goneSince === null) return 'there';
   if (ours.replayHeldUp) {
-    // What is held up may have come from an archive: the time begins anew.
+    // The WAL whose replay is held up may have come from an archive, so the wait restarts.
     role.wal = { ...role.wal, goneSince: k.now, idleSince: k.now };
     return 'asking';
   }

@@ -1,4 +1,7 @@
-/** Keeping nodes behind the master: whose vote is held is pointed here, or kept away where its history is another one. */
+/**
+ * The master re-points every node whose vote it holds to itself. A node of another history is pointed at
+ * nobody instead.
+ */
 
 import {
   followConninfo,
@@ -23,13 +26,13 @@ import type { Keeper, Link } from '../model/state.js';
 import { holdNames, type Observation, type Voter } from '../model/types.js';
 import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
 
-/** Keeps a node whose vote is held behind this master. One command at a time; the next turn goes on. */
+/** Reconciles one node whose vote this master holds. Sends at most one command in each turn. */
 export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
   const { obs } = link;
   const { registry } = k;
   if (obs === null || registry === null || !isIdle(link) || !isVoteGood(k, link)) return;
   const voter = voterNamed(k, link.voter);
-  // It would pass for one of a rival as long as this epoch lasts.
+  // Clear a witness's leftover ballot. Otherwise it would be taken for a rival's as long as this epoch lasts.
   if (voter?.kind === 'witness' && isOutvoted(k, obs))
     send(k, turn, link, {
       kind: 'write-witness',
@@ -42,9 +45,11 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
   const self = voterNamed(k, k.settings.name);
   const ours = ownLink(k).obs;
   if (self === undefined || ours === null) return;
-  // One that is to be removed never leads again, and leaves without our names (membership.ts).
+  // A node that is being removed never becomes master, and leaves without the commit hold (membership.ts).
   const leaves = !registry.nodes.some(({ name }) => name === link.voter);
-  // Where its own row still wishes sync, it would be elected by that. Who may be promoted beside this master has nothing but the hold.
+  // A standby keeps the commit hold while its own cluster state desires sync, because it would be elected by
+  // that state. A standby that was asked to promote gets the hold too: nothing else stops it from
+  // acknowledging.
   const isHeld = registry.syncWished > 0 || isAskedToPromote(obs);
   const resting = leaves ? obs.names : isHeld ? holdNames : '';
   if (resting === holdNames && obs.names !== holdNames) {
@@ -57,7 +62,8 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
   ) {
     change(k, turn, link, { kind: 'set-names', names: null });
   } else if (obs.fenced) {
-    // Its own worker checks its history first; until then it follows nobody. It must not wait for an election that failed.
+    // A fenced standby follows nobody until its own worker has checked its history. The ballot of a failed
+    // election is replaced, or that worker would wait for the outcome.
     if (streamsFrom(obs, self) && isSettled(obs) && !isOtherHistory(obs, ours))
       change(k, turn, link, { kind: 'clear-fence' });
     else if (isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, registry.epoch);
@@ -72,41 +78,50 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
   }
 }
 
-/** Until the row that ends sync is, somebody may be elected by the one before, and take every rival to be under hold (rivals.ts). */
+/**
+ * Until the cluster state that ends sync is established, a candidate may be elected by the previous one. That
+ * candidate assumes that every rival is under the commit hold (rivals.ts).
+ */
 function isRowEstablished({ role, registry }: Keeper): boolean {
   return role.kind === 'master' && role.establishedVersion === registry?.version;
 }
 
-/** By an old password; or by the ballot of an election that failed, for whose outcome its worker would wait instead of bringing it back. */
+/**
+ * True if the standby does not stream and has an outdated password or the ballot of a failed election. With
+ * such a ballot its worker would wait for the outcome instead of rejoining.
+ */
 function isPointedInVain(k: Keeper, obs: Observation, self: Voter): boolean {
   return obs.walReceiver === null && (hasOldPassword(obs, self) || isOutvoted(k, obs));
 }
 
 /**
- * It streams from here under another name: people who set primary_conninfo left application_name out, or pasted that of another node. Commits
- * would wait for it in vain, or count it for the other one.
+ * True if the standby streams from here under another name. An operator who set primary_conninfo left
+ * application_name out, or pasted that of another node. Commits would wait for this standby in vain, or count
+ * it as the other node.
  */
 function goesByAnotherName(k: Keeper, link: Link, obs: Observation, self: Voter): boolean {
   const told = keywordOf(obs.primaryConninfo, 'application_name');
   if (told === link.voter || !streamsFrom(obs, self)) return false;
   if (told !== undefined) return true;
-  // By cluster_name, or "walreceiver".
+  // Without application_name, the standby appears under its cluster_name or as "walreceiver".
   const own = ownLink(k);
   return (
     seenSince(own, link.obsDoneAt) && own.obs?.replication.some(({ name }) => name === link.voter) === false
   );
 }
 
-/** What was last asked for there. */
+/** The last change that was sent to each server. */
 const lastChange = new WeakMap<Link, { readonly text: string; readonly at: number }>();
-/** Where the files there have a mistake it takes no effect, and the next look shows the same. */
+/**
+ * A change is repeated at this interval, because it has no effect while a configuration file has an error.
+ */
 const changeAgainMs = 1000;
 
 const textOf = (command: Command) => JSON.stringify(command);
 
 const isAskedAgain = (link: Link, command: Command) => lastChange.get(link)?.text === textOf(command);
 
-/** After a change the old look says nothing: the next one comes at once. */
+/** Sends a change. That makes the last observation stale, so the next poll follows at once. */
 function change(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   const last = lastChange.get(link);
   if (last !== undefined && isAskedAgain(link, command) && !due(k, turn, last.at + changeAgainMs)) {
@@ -120,7 +135,9 @@ function change(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   return true;
 }
 
-/** Until it is copied afresh a lost branch may stream from nobody: PostgreSQL would not tell its history from this one. */
+/**
+ * A diverged standby must stream from nobody until it is copied: PostgreSQL cannot tell the histories apart.
+ */
 function keepAway(k: Keeper, turn: Turn, link: Link, obs: Observation, voter: Voter, epoch: number): void {
   if (obs.primaryConninfo.trim() === '' || !isSettled(obs)) return;
   if (!followsNobody(obs) || isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, epoch);
@@ -145,7 +162,10 @@ function pointNowhere(
   change(k, turn, link, { kind: 'follow', conninfo });
 }
 
-/** The same timeline number without this promotion is another history: its worker must copy it afresh first. */
+/**
+ * Re-points a standby to this master. A standby with the same timeline number but without this promotion is
+ * of another history, and its worker must copy it first.
+ */
 function pointHere(
   k: Keeper,
   turn: Turn,
@@ -160,7 +180,7 @@ function pointHere(
   if (mustStopFirst(obs, registry.epoch)) return stopFirst(k, turn, link, obs, voter);
   if (!hasComeToRest(k, turn, link)) return;
   if (isOtherHistory(obs, ours)) return keepAway(k, turn, link, obs, voter, registry.epoch);
-  // It leaves R first, as everybody does who has not streamed for T.
+  // Wait until the standby has left R, as any member does that has not streamed for T.
   if (!isPointedAt(obs, self) && mayConfirmFalsely(k, voter.name)) return;
   const ballot = ballotText(registry.epoch, originsToKeep(obs));
   const conninfo = followConninfo(voter, obs.primaryConninfo, self, ballot, ours.primaryConninfo);
@@ -170,14 +190,16 @@ function pointHere(
     note(k, turn, 'node-following', { voter: voter.name });
 }
 
-/** A writable leftover of an older epoch: its commits are held and its sessions ended until its worker fences it. */
+/**
+ * Handles a writable server of an older epoch: holds its commits and ends its sessions until it is fenced.
+ */
 function reconcileLeftover(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
   if ((obs.registry?.epoch ?? 0) > (k.registry?.epoch ?? 0)) return;
   if (obs.names !== holdNames) {
     note(k, turn, 'leftover-held', { voter: link.voter, epoch: obs.registry?.epoch ?? 0 });
     change(k, turn, link, { kind: 'set-names', names: holdNames });
   } else if (due(k, turn, link.obsAt + 1000)) {
-    // Looked at again before the next time, or it would be asked without a pause until the next look is due.
+    // change() forces a new poll. Without it, this command would repeat without a pause until the next poll.
     change(k, turn, link, { kind: 'end-sessions' });
   }
 }

@@ -1,4 +1,7 @@
-/** A node that is in the registry no more, or whose registry is gone: its worker lets go, unless its server may write beside a master. */
+/**
+ * When a node is removed or the registry is dropped, the worker stops managing its server. It fences the
+ * server first if that could accept writes beside the master.
+ */
 import { mayHaveLeftRecovery } from '../election/election-round.js';
 import { toldOrigins } from '../history/ballot.js';
 import { hasUnrecordedPromotion, promised } from '../history/ranking.js';
@@ -10,7 +13,10 @@ import type { Observation } from '../model/types.js';
 import { enterDown, retire } from '../own-server/own-server.js';
 import { isGone, isRegistered } from './starting.js';
 
-/** Who has not replayed that the registry is gone can be elected: until a majority has, a master goes on under its lease, and is fenced without. */
+/**
+ * A node that has not replayed the drop of the registry can still be elected. Until a majority has replayed
+ * it, a master goes on under its lease, and is fenced if that lapses.
+ */
 function mayOthersElect(k: Keeper): boolean {
   const without = votersOf(k).filter(({ kind, name }) => {
     const obs = kind === 'node' ? linkOf(k, name)?.obs : undefined;
@@ -31,33 +37,43 @@ export function forgetDroppedSchema(k: Keeper, turn: Turn, arrived: Arrived): vo
   k.role = { kind: 'idle', removed: true };
 }
 
-/** Writable, and its own row does not name it: it lives on by itself, and what the others do is no business of its worker. */
+/**
+ * True if the server is writable and its own cluster state does not list it. It then runs standalone, and its
+ * worker ignores the cluster.
+ */
 export function livesAlone(k: Keeper): boolean {
   const { obs } = ownLink(k);
   return obs?.inRecovery === false && !everybody(obs.registry).has(k.settings.name);
 }
 
-/** Writable in an epoch that is over, and no node any more, of which it knows nothing: it must not be left like that. */
+/** True if the server is writable in a past epoch and unaware of its removal. It must not be left running. */
 export function isLeftover(k: Keeper): boolean {
   const { obs } = ownLink(k);
   if (obs === null || obs.inRecovery || obs.registry === null || k.registry === null) return false;
   return k.registry.epoch > obs.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k);
 }
 
-/** A worker has asked for that, so it is no removed node that lives on by itself: the row that says so may be on no majority. */
+/**
+ * True if a worker may have asked this server to promote. It is then not treated as a standalone server,
+ * because its removal may not be on a majority.
+ */
 function isBeingPromoted(k: Keeper): boolean {
   const { role } = k;
   if (role.kind === 'down' && role.server !== 'unknown') return false;
-  // It is writable for all that is known, and the last look may be of before the request showed.
+  // Assume that the server is writable: the last observation may predate the promotion request.
   if (role.kind === 'down' && role.wasMaster) return true;
   if (role.kind === 'electing' && role.cause === 'failover' && mayHaveLeftRecovery(role)) return true;
   const { obs } = ownLink(k);
   if (obs !== null && hasBootedAsPromoted(obs)) return true;
-  // Also when it has left recovery: until its row is written it has nothing but the lease of that election.
+  // This also covers a server that has left recovery. Until it has written its cluster state, only the lease
+  // of that election entitles it to write.
   return obs !== null && promised(obs).length > 0 && (obs.inRecovery || hasUnrecordedPromotion(obs));
 }
 
-/** A start takes back a request, but not the timeline that came of it. One that was fenced since is writable by its people's wish. */
+/**
+ * A restart cancels a promotion request, but not the timeline that it created. A server that was fenced since
+ * is writable only because an operator made it so.
+ */
 function hasBootedAsPromoted(obs: Observation): boolean {
   if (obs.inRecovery || obs.fenced || !hasUnrecordedPromotion(obs)) return false;
   return toldOrigins(obs.primaryConninfo).some(
@@ -66,7 +82,10 @@ function hasBootedAsPromoted(obs: Observation): boolean {
   );
 }
 
-/** Until a majority shows the removal, those who have not got it may need the vote of this server: one that is down or is being remade is brought up as ever. */
+/**
+ * Until a majority shows the removal, voters that lack it may need this server's vote. So a server that is
+ * down or rejoining is brought up as usual.
+ */
 function mayBeMissed(k: Keeper): boolean {
   return (k.role.kind === 'down' || k.role.kind === 'rejoining') && !isRemovalOnMajority(k);
 }
@@ -79,14 +98,17 @@ function isRemovalOnMajority(k: Keeper): boolean {
   return without.length >= neededVotes(k);
 }
 
-/** The same for a standby that goes down after its worker has let go, and has not got that row itself. */
+/** The same case for a standby that goes down after its worker went idle, before it replayed its removal. */
 function isLostTooSoon(k: Keeper): boolean {
   if (k.role.kind !== 'idle' || !isGone(ownLink(k))) return false;
   const { obs } = ownLink(k);
   return obs?.inRecovery === true && everybody(obs.registry).has(k.settings.name) && !isRemovalOnMajority(k);
 }
 
-/** Nothing calls a rewind or copy off. A worker that had let go would start that server, or begin a second one, when its node is added again. */
+/**
+ * A rewind or copy cannot be cancelled, so the worker waits for it. An idle worker would start that server,
+ * or begin a second copy, when its node is added again.
+ */
 function isBeingRemade({ role }: Keeper): boolean {
   return role.kind === 'rejoining' && !Number.isFinite(role.pausedUntil);
 }

@@ -1,7 +1,7 @@
 /**
- * A master whose data directory was restored from a backup keeps its timeline, and writes new WAL at positions that
- * its standbys have filled already. It lacks acknowledged commits, and a standby that streams from it is corrupted.
- * Both sides compare WAL positions once for each start of the master's server.
+ * A master whose data directory was restored from a backup keeps its timeline, and writes new WAL at
+ * positions that its standbys have filled already. It lacks acknowledged commits, and a standby that streams
+ * from it is corrupted. Both sides compare WAL positions once for each start of the master's server.
  */
 
 import { formatLsn } from '../formats/lsn.js';
@@ -35,8 +35,9 @@ export function fenceIfRestored(k: Keeper, turn: Turn): void {
 }
 
 /**
- * A standby that once ran without standby.signal is ahead as well, and there the master is right. So a standby is
- * believed if commits wait for it, which that one stays for T only, or if every other standby that answers agrees.
+ * A standby that once ran without standby.signal is ahead too, although the master is intact. So a standby is
+ * believed only if commits wait for it (such a standby leaves R after T), or if every other standby that
+ * answers is ahead as well.
  */
 function isBelieved(k: Keeper, ahead: Link, ours: Observation): boolean {
   const { registry } = k;
@@ -54,8 +55,8 @@ function isBelieved(k: Keeper, ahead: Link, ours: Observation): boolean {
 }
 
 /**
- * The standby's side: stops streaming from such a master, whose worker may not run yet. That keeps the standby's WAL
- * intact, and synchronous commits wait. True while nothing else is to be decided.
+ * The standby's side: stops streaming from such a master, whose worker may not run yet. That keeps the
+ * standby's WAL intact, and synchronous commits wait. True while nothing else is to be decided.
  */
 export function avoidRestoredMaster(k: Keeper, turn: Turn, role: Standby, master: Link): boolean {
   const own = ownLink(k);
@@ -71,7 +72,10 @@ export function avoidRestoredMaster(k: Keeper, turn: Turn, role: Standby, master
   return true;
 }
 
-/** A healthy master moves on, so it is behind only by a poll that began after the standby's. `peer` records a good result. */
+/**
+ * A healthy master keeps writing, so it counts as behind only if its poll began after the standby's poll. A
+ * good result is recorded on `peer`.
+ */
 function compare(
   k: Keeper,
   turn: Turn,

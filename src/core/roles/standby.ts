@@ -1,4 +1,4 @@
-/** A standby's decisions: whom it hears, and when the master is gone. */
+/** The decisions of a standby: which master it follows, and when that master counts as gone. */
 
 import { followsNobody } from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
@@ -44,12 +44,14 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   if (obs === null || !seenSince(own, Number.NEGATIVE_INFINITY)) return;
   if (!obs.inRecovery) return startElection(k, turn, 'claim', k.now, k.now);
   if (k.registry === null || voterNamed(k, k.settings.name) === undefined) return;
-  // After a start it reads what it has: what that ends with must show before whoever it is pointed at may be another history.
+  // After a start the standby reads its local WAL. Poll often, to learn where that WAL ends before the server
+  // that it points at can be copied from another history.
   if (!obs.readToEnd) observe(k, turn, own, readingPollMs);
   restUnderHold(k, turn, role, obs);
   lengthenRetry(k, turn, obs);
   if (followsNobody(obs)) endWrongReceiver(k, turn, role, obs);
-  // A node that is registered and no voter (its address was changed while it was away) has to come back before it votes; it never stands.
+  // A registered node that is not a voter (its address changed while it was away) must rejoin before it
+  // votes. It never stands for election.
   const votes = isVoter(k, k.settings.name);
   const master = livingMaster(k);
   if (master?.obs) {
@@ -62,13 +64,14 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   } else if (followsDeadEnd(k, turn, role, obs)) {
     leaveDeadEnd(k, turn, role, obs);
   } else if (own.vote !== null) {
-    // It was to be rejoined; with the master gone its vote is for whoever stands.
+    // The local vote was taken for a rejoin. The master is gone, so free the vote for a candidate.
     releaseVotes(k, turn);
   } else if (votes && k.registry.master === k.settings.name) {
-    // This node was the last master and is a standby now: nobody else can be waited for, but whom it gave its place to.
+    // This node was the last master and is now a standby. It waits for nobody but the target of its
+    // switchover.
     if (heedOperator(k, turn, role.suspectAfter)) return;
     const yieldsTo = yieldsUntil(k);
-    // The new master may have no other standby than this one: its row is looked for, not waited for.
+    // This may be the new master's only standby, so poll for the new cluster state instead of waiting for it.
     const heir = Number.isFinite(yieldsTo) ? linkOf(k, handoverIn(k.registry)?.target ?? '') : undefined;
     if (heir !== undefined) observe(k, turn, heir, successorPollMs);
     const since = Math.max(role.suspectAfter, own.obsAt, yieldsTo);
@@ -106,22 +109,28 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
 const holdEveryMs = 10_000;
 
 /**
- * While sync is wished by its own row a standby rests under hold. The master sees to that where it has the vote; a standby may stream,
- * acknowledge and be elected where it has not. Set just before pg_promote the hold might come too late. So does one that the worker before asked
- * to promote: it may leave recovery beside somebody else.
+ * A standby sets the commit hold on itself while its own cluster state desires sync. The master sets it too,
+ * but a standby can stream, acknowledge and be elected without the master holding its vote. A hold set just
+ * before pg_promote might take effect too late.
+ *
+ * A standby that the previous worker asked to promote also gets the hold, because it may leave recovery
+ * beside another master.
  */
 function restUnderHold(k: Keeper, turn: Turn, role: Standby, obs: Observation): void {
   const { names, registry } = obs;
   if (registry === null || names === holdNames) return;
   if (registry.syncWished === 0 && !isAskedToPromote(obs)) return;
   const { name } = k.settings;
-  // One that is to be removed leaves without our names.
+  // A node that is being removed leaves without the commit hold.
   if (!k.registry?.nodes.some((node) => node.name === name) || isInMaintenance(k.registry, name)) return;
   if (!due(k, turn, role.heldAt + holdEveryMs)) return;
   if (send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames })) role.heldAt = k.now;
 }
 
-/** For an election it is short. A standby whose source stays away would ask for it, and log that, a hundred times a second. */
+/**
+ * Resets the short wal_retrieve_retry_interval of an election after T without a WAL receiver. Otherwise a
+ * standby whose source stays away would reconnect, and log that, a hundred times a second.
+ */
 function lengthenRetry(
   k: Keeper,
   turn: Turn,
@@ -147,7 +156,7 @@ export function standbyState(k: Keeper, role: Standby): string {
   if (own.obs?.fenced === true) return 'fenced';
   if (role.blocked !== null) return 'standby:blocked';
   const isMasterThere = masterLink(k)?.session === 'open';
-  // Also while it suspects: without a majority it does so again and again, and that is all that is to be known.
+  // Report "alone" even during a suspicion. Without a majority, suspicions repeat and lead nowhere.
   if (!isMasterThere && !reachesMajority(k)) return 'standby:alone';
   if (role.suspicion !== null) return 'standby:suspecting';
   return isMasterThere ? 'standby:connected' : 'standby:ready';

@@ -1,4 +1,4 @@
-/** What a worker is beside its server: found by looking, when it starts and whenever the server came back. */
+/** Chooses the worker's role by polling the local server, at startup and whenever that server comes back. */
 
 import { watchVoters } from '../detection/polling.js';
 import { claimUnderHold, startElection } from '../election/election-round.js';
@@ -15,7 +15,7 @@ export function isRegistered(k: Keeper): boolean {
   return voterNamed(k, k.settings.name) !== undefined;
 }
 
-/** Its session has failed, and not by a refusal of a server that runs. */
+/** True if the session has failed, other than by a refusal from a running server. */
 export function isGone({ session, failure }: Link): boolean {
   return session === 'none' && failure !== null && failure !== 'speaks';
 }
@@ -36,11 +36,12 @@ export function decideStarting(k: Keeper, turn: Turn): void {
     const counts = { epoch: k.registry?.epoch ?? 0, voters: votersOf(k).length };
     if (master === k.settings.name) note(k, turn, 'former-master', counts);
     else note(k, turn, 'standby-connected', { master, ...counts });
-    // A master that its administrator turned into a standby: its votes were kept for a restart.
+    // An operator may have turned the master into a standby while its votes were kept for a restart.
     releaseVotes(k, turn);
     return enterStandby(k, k.now + pauseAfterBroken(k));
   }
-  // The votes of a claim that its own session ended are no lease yet: what others have was not looked at with them in hand.
+  // Votes left from a claim whose local session ended are not a lease yet: the other voters were not polled
+  // while those votes were held.
   const leads = k.leads && k.registry?.master === k.settings.name;
   if (leads && hasLease(k) && isPromiseSeen(k)) {
     k.role = newMaster(k, null, undefined);
@@ -48,15 +49,17 @@ export function decideStarting(k: Keeper, turn: Turn): void {
   }
   const wasMaster = k.role.kind === 'starting' && k.role.wasMaster === true;
   if (wasMaster && mustFence(k)) {
-    // Its people may have ended the pause elsewhere while it was down: it stays, and takes no writes before it has its votes again.
+    // An operator may have ended the pause elsewhere while this server was down. So a paused master keeps
+    // running, but acknowledges no commit until it has its votes again.
     return isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : lapseWhileDown(k, turn);
   }
   startElection(k, turn, 'claim', k.now, own.obsAt);
 }
 
 /**
- * A server may run and take no session of this worker, which then can do nothing for it: its disk is full, all connections are taken, a
- * password was changed. The others are looked at meanwhile, and so they see what this worker shows.
+ * A running server may refuse this worker's session: its disk is full, it has no free connection, or a
+ * password was changed. The worker can do nothing for it then. It keeps polling the other voters, so that
+ * they can see this worker's state.
  */
 function awaitOwnSession(k: Keeper, turn: Turn, own: Link): void {
   const { role } = k;

@@ -1,7 +1,9 @@
 /**
- * PgBouncer around a switchover: clients are paused before anything is given away, and whoever is master afterwards lets them go on. A
- * pool that stays paused for ever is the worst that can come of it, so the pause is made within an open request only, every master
- * that finds such a request open resumes, and the worker that paused keeps a deadline of its own.
+ * Pauses PgBouncer before a switchover gives anything up. Whichever node is master afterwards resumes it.
+ *
+ * The worst outcome is a pool that stays paused for ever. Three rules prevent it: PAUSE is sent only within
+ * an open request, every master that finds such a request resumes, and the worker that paused has its own
+ * deadline.
  */
 
 import { due, note, type Turn } from '../links/turn.js';
@@ -9,29 +11,33 @@ import type { KeeperEvent } from '../model/events.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 
-/** T for the stop, T for the target, and time for its after_command: then clients had better see errors than nothing. */
+/**
+ * Allows T for the stop, T for the target, and time for after_command. After that, errors beat hanging
+ * clients.
+ */
 const lastResortInT = 4;
 
 export function namesPools(k: Keeper): boolean {
   return k.settings.poolPauseMs > 0;
 }
 
-/** From here on they count as paused, whatever the answer is: it may get lost. */
+/** The pools count as paused from here on, because the answer may get lost. */
 export function pausePools(k: Keeper, turn: Turn, request: number): void {
   const epoch = k.registry?.epoch ?? 0;
   k.poolsPaused = { request, epoch, until: k.now + lastResortInT * failoverTimeMs(k.settings) };
   turn.effects.push({ kind: 'pause-pools', deadlineMs: k.settings.poolPauseMs });
 }
 
-/** Harmless where they are not paused. */
+/** Harmless if the pools are not paused. */
 export function resumePools(k: Keeper, turn: Turn): void {
   k.poolsPaused = null;
   turn.effects.push({ kind: 'resume-pools' });
 }
 
 /**
- * The next master resumes, and then ends the request. Seen ended: once more, since a master that never got the row of the request
- * has not resumed. Never seen: after the deadline.
+ * The next master resumes the pools and then ends the request. This worker resumes them again when it sees
+ * the request gone, because a master that never received the request has not resumed. If it never sees that,
+ * it resumes at its deadline.
  */
 export function watchPools(k: Keeper, turn: Turn): void {
   const { poolsPaused: paused, registry } = k;

@@ -1,6 +1,6 @@
 /**
- * What must be true before a master hands over, one sentence each: judged by the master's worker before it does anything, and by
- * `pgkeeper switchover --dry-run` from looks of its own. Pure values.
+ * The preconditions of a switchover, as pure functions with one sentence each. The master's worker checks
+ * them before it acts, and `pgkeeper switchover --dry-run` checks them with its own polls.
  */
 
 import { formatLsn, type Lsn } from '../formats/lsn.js';
@@ -12,7 +12,7 @@ import type { Observation, Registry } from '../model/types.js';
 export interface SwitchoverFacts {
   readonly registry: Registry;
   readonly target: string;
-  /** The master's own server. */
+  /** The master's server. */
   readonly master: Observation;
   /** The target's server; null = it does not answer. */
   readonly standby: Observation | null;
@@ -27,7 +27,10 @@ export interface SwitchoverCheck {
   readonly text: string;
 }
 
-/** What the target may still lack: it is sent while the server stops, and asked for before anybody gives a vote. */
+/**
+ * How much WAL the target may lack. The rest is sent while the server stops, and verified before votes are
+ * freed.
+ */
 export const nearBytes = 16n * 1024n * 1024n;
 
 export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverCheck[] {
@@ -98,7 +101,8 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
     'synchronous replication is as wished',
     'synchronous replication is degraded: nobody could take over before the old master is back; it ends some seconds after a standby streams again',
   );
-  // By what was sent: pg_receivewal and its like say every 10 s what they have, and at once when the server stops.
+  // Judge by the sent position. Clients like pg_receivewal report their flush position only every 10 s, but
+  // at once when the server stops.
   const others = master.replication.filter(({ name }) => name !== target);
   const slow = others.filter(({ sentLsn }) => sentLsn !== null && master.received - sentLsn >= nearBytes);
   check(
@@ -116,7 +120,7 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
   return checks;
 }
 
-/** The line of pg_stat_replication of a standby that streams from the server looked at. */
+/** The pg_stat_replication row of a standby that streams from the observed server. */
 export function streamOf(
   { replication }: Observation,
   name: string,
@@ -124,7 +128,7 @@ export function streamOf(
   return replication.find((row) => row.name === name && row.state === 'streaming');
 }
 
-/** Null = nothing speaks against it. */
+/** Null = every check passes. */
 export function switchoverProblem(facts: SwitchoverFacts): string | null {
   const bad = switchoverChecks(facts).filter(({ ok }) => !ok);
   return bad.length === 0 ? null : bad.map(({ text }) => text).join('; ');

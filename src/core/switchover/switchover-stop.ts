@@ -1,7 +1,7 @@
 /**
- * The second half of a switchover: the own server stops cleanly, the target shows that it has everything, the files are marked, the
- * votes go. The votes are held until then, so whatever fails before the mark ends with this server started again as the master it
- * was; after the mark there is an election like any other.
+ * The second half of a switchover: stop the local server cleanly, verify that the target has all WAL, fence
+ * the server, and free the votes. The votes are held until the fence, so after an earlier failure this server
+ * restarts as master. After the fence, an ordinary election follows.
  */
 
 import { formatLsn } from '../formats/lsn.js';
@@ -14,7 +14,9 @@ import { failoverTimeMs } from '../model/types.js';
 
 type Down = Extract<Role, { kind: 'down' }>;
 
-/** Half of T for the stop, a quarter for the answer of the target: the last quarter is for the start in case it goes wrong. */
+/**
+ * T is shared out: half for the stop, a quarter for the target's answer, a quarter for a restart on failure.
+ */
 const stopShare = 0.5;
 const verifyShare = 0.25;
 
@@ -35,13 +37,13 @@ export function isHandingOver(role: Down): boolean {
   return role.server === 'stopping' || role.server === 'verifying' || role.server === 'resuming';
 }
 
-/** What is to be done with the server when nothing more can be hoped for; own-server.ts does it. */
+/** What own-server.ts is to do with the server next. */
 export type HandoverStep = 'wait' | 'retire' | 'back';
 
 export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverStep {
   const { handover } = role;
   if (handover === undefined) return 'retire';
-  // Without the lease, or after T, others may stand: this server must be no master any more.
+  // Without the lease, or after T, other nodes may stand for election. This server must not be master then.
   if (!hasLease(k) || due(k, turn, role.since + failoverTimeMs(k.settings))) return 'retire';
   if (role.server === 'resuming') return untilWritable(k, turn, handover.phaseAt);
   if (role.server === 'stopping') return 'wait';
@@ -73,7 +75,10 @@ export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverS
   return 'wait';
 }
 
-/** Who else started it meanwhile has a standby there, which stays one: then this worker's own start fails. */
+/**
+ * Waits for the restart as master. If somebody else started the server meanwhile, it stays a standby, and
+ * this worker's start fails.
+ */
 function untilWritable(k: Keeper, turn: Turn, since: number): HandoverStep {
   const own = ownLink(k);
   if (own.session !== 'open' || own.openedAt < since) return 'wait';
@@ -83,7 +88,10 @@ function untilWritable(k: Keeper, turn: Turn, since: number): HandoverStep {
   return 'wait';
 }
 
-/** Nothing is marked and every vote is held: it is a restart by its administrator, which is no failure. */
+/**
+ * Restarts the server as master. It is not fenced and every vote is held, so this is like an operator's
+ * restart.
+ */
 function breakOff(k: Keeper, turn: Turn, role: Down, why: string): HandoverStep {
   const { handover } = role;
   if (handover === undefined) return 'retire';
@@ -110,7 +118,7 @@ export function ingestHandoverStop(k: Keeper, turn: Turn, role: Down, event: Kee
     handover.end = event.end;
     handover.phaseAt = k.now;
     role.server = 'verifying';
-    // Dead for certain, whether or not the news has come through the socket yet.
+    // The server is certainly down, even if the socket has not reported that yet.
     endSession(k, turn, ownLink(k));
     return 'wait';
   }

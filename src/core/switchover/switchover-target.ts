@@ -1,6 +1,6 @@
 /**
- * Whom a switchover goes to: the request is judged by looks that are younger than it, and the best of the able nodes is taken where
- * it names nobody. What is then done is switchover.ts.
+ * Chooses the target of a switchover, by polls sent after the request. If the request names no target, the
+ * best eligible node is taken. switchover.ts carries the request out.
  */
 
 import { mayBeOf } from '../formats/worker-names.js';
@@ -13,12 +13,15 @@ import type { Keeper } from '../model/state.js';
 import { compareRegistry, type Observation, type OpenRequest, type Registry } from '../model/types.js';
 import { type SwitchoverFacts, streamOf, switchoverProblem } from './switchover-checks.js';
 
-/** Votes are tried for every half a second at most. */
+/** The master asks for a missing vote at least every half second. */
 const voteSlackMs = 1000;
 const lookAgainMs = 100;
-/** A WAL receiver that ended (to use its slot, for one) is started anew within wal_retrieve_retry_interval, 5 s by default. */
+/**
+ * A WAL receiver that ended (to switch slots, say) restarts within wal_retrieve_retry_interval, 5 s by
+ * default.
+ */
 const streamPatienceMs = 6000;
-/** Replay that takes longer is helped. */
+/** After this time the master unblocks a standby's replay. */
 const resumeAfterMs = 300;
 
 export type Verdict =
@@ -26,7 +29,7 @@ export type Verdict =
   | { readonly kind: 'refused'; readonly why: string }
   | { readonly kind: 'target'; readonly target: string };
 
-/** `since`: when the request was taken up; `late`: what is not known by now does not count. */
+/** `since`: when the request was taken up. `late`: the wait is over, so decide by what is known. */
 export function judgeRequest(
   k: Keeper,
   turn: Turn,
@@ -51,7 +54,7 @@ export function judgeRequest(
   const able = judged.filter(({ problem }) => problem === null).map(({ name }) => name);
   const target = best(k, registry, able);
   if (target === null && !late && isVoteOnItsWay(k, turn)) return { kind: 'wait' };
-  // Degraded: a standby that streams again ends that within seconds.
+  // Degraded sync ends within seconds once a standby streams again.
   const isDegraded = registry.syncWished > 0 && registry.syncNeeded === 0;
   if (target === null && !late && isDegraded && names.some((name) => streamOf(obs, name) !== undefined))
     return { kind: 'wait' };
@@ -68,12 +71,12 @@ function refused(why: string): Verdict {
   return { kind: 'refused', why };
 }
 
-/** Nothing is being changed, and a majority has the last change. */
+/** True if no change is under way, and the last one is established. */
 export function isAtRest(m: Master, registry: Registry): boolean {
   return m.change === null && m.pending === null && m.establishedVersion === registry.version;
 }
 
-/** A server that answers and has just started gives its vote once it is lease_ttl old: that is worth the wait. */
+/** A server that has just started grants its vote after lease_ttl, which is worth waiting for. */
 function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
   const young = votersOf(k).some(({ name }) => {
     const link = linkOf(k, name);
@@ -84,7 +87,9 @@ function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
   return young;
 }
 
-/** A standby that answers and does not stream may be between two WAL receivers: the master looks again for a while. */
+/**
+ * A standby that answers but does not stream may be restarting its WAL receiver, so keep polling for a while.
+ */
 function isStreamOnItsWay(
   k: Keeper,
   turn: Turn,
@@ -103,7 +108,7 @@ function isStreamOnItsWay(
   return true;
 }
 
-/** Judged by looks at the targets that are younger than `since`. */
+/** True when every connected node in `names` has been polled since `since`. Polls those that have not. */
 export function looked(k: Keeper, turn: Turn, since: number, names: readonly string[]): boolean {
   let all = true;
   for (const name of names) {
@@ -147,8 +152,8 @@ function best(k: Keeper, registry: Registry, names: readonly string[]): string |
 }
 
 /**
- * Those without whom nobody can take over at once, and who have not replayed the row that says who: the target stands by what it has replayed, and
- * a member of R follows it only when it is through with what it has.
+ * The nodes that a quick takeover needs and that have not replayed the cluster state naming the target. The
+ * target stands only by what it has replayed, and a member of R follows it only after replaying its own WAL.
  */
 export function whoIsLate(k: Keeper, since: number, registry: Registry, target: string): readonly string[] {
   const shows = (name: string) => {
@@ -162,8 +167,9 @@ export function whoIsLate(k: Keeper, since: number, registry: Registry, target: 
 }
 
 /**
- * Looks at them until they have it. As an election does it ends queries that hold up the replay there, a pause as well: clients wait for
- * this. The help goes first, since a session that looks all the time has no room for it.
+ * Polls the late nodes until they catch up. Clients are waiting, so it ends the queries and the replay pause
+ * that hold them up, as an election does. That command goes first, because constant polls leave no room for
+ * it.
  */
 export function hurry(k: Keeper, turn: Turn, h: Handover, names: readonly string[]): void {
   const isSlow = due(k, turn, h.since + resumeAfterMs);

@@ -1,6 +1,7 @@
 /**
- * A switchover on the master's side, up to the stop of its server: read the request, check, checkpoint, pause the
- * PgBouncers, put "handing-over" into the row and see the target have it. Until then everything can be broken off, and nothing has changed. What follows is switchover-stop.ts.
+ * The master's side of a switchover, up to the stop of its server: read the request, check it, checkpoint,
+ * pause PgBouncer, write "handing-over" into the cluster state, and wait until the target has that. Up to
+ * there the switchover can be cancelled without any change. switchover-stop.ts does the rest.
  */
 
 import { doubtPause } from '../lease/pause.js';
@@ -19,38 +20,43 @@ import { streamOf } from './switchover-checks.js';
 import { enterHandover } from './switchover-stop.js';
 import { hurry, isAtRest, judgeRequest, looked, problemOf, whoIsLate } from './switchover-target.js';
 
-/** How long a request waits for other changes to end, and for the looks it is judged by. */
+/** How long a request waits for other changes to end, and for the polls that it is judged by. */
 const checkBoundMs = 10_000;
 const voteSlackMs = 2000;
 /** A checkpoint of a large server takes minutes; it is no part of the outage. */
 const checkpointBoundMs = 1_800_000;
 const checkpointTries = 5;
-/** PAUSE has a deadline of its own; after it what was paused is resumed. */
+/** Added to the deadline of PAUSE, after which the pools already paused are resumed. */
 const pauseSlackMs = 10_000;
-/** Whoever still does not answer is asked on, and the request is ended. */
+/** After this time the request is ended. RESUME is still retried on any PgBouncer that has not answered. */
 const resumeBoundMs = 15_000;
-/** The target must have the row that names it, or it will not have the rest soon. */
+/**
+ * A target that does not get the cluster state naming it in this time will not get the remaining WAL soon.
+ */
 const reachBoundMs = 5000;
-/** Workers that see that row end sessions here: better while clients write than in the outage. Not waited for where PgBouncer holds clients back. */
+/**
+ * Workers that see "handing-over" end sessions on this server. This wait lets them do so before the outage.
+ * It is skipped while PgBouncer holds clients back.
+ */
 const partingMs = 100;
 
 /** True while nothing else may be changed: the server is about to stop. */
 export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observation): boolean {
-  // Also what this worker has just written itself, which the last look does not show yet.
+  // k.registry includes this worker's latest write, which the last observation may not show yet.
   const { registry } = k;
   const request = openRequest(registry);
   if (registry === null || registry.master !== k.settings.name) return false;
   if (m.handover === null) {
     if (request === null) return false;
     m.handover = newHandover(k, request);
-    // Asked in another epoch it may be an hour old: nobody waits for it any more.
+    // A request from an earlier epoch may be an hour old, and nobody waits for it any more.
     if (request.state !== 'asked' || request.epoch < registry.epoch) {
       judgeLeftover(k, turn, m.handover, request, registry);
       if (namesPools(k)) enter(k, m.handover, 'resume');
     }
   }
   const h = m.handover;
-  // Somebody has ended it in the table.
+  // Somebody has ended the request in the table.
   if (request === null || request.id !== h.request) {
     if (k.poolsPaused !== null) resumePools(k, turn);
     m.handover = null;
@@ -128,7 +134,7 @@ function fail(k: Keeper, turn: Turn, h: Handover, why: string): void {
   end(k, h, 'failed', why);
 }
 
-/** Left over from before this worker was master, or before it was started: clients may be paused for it. */
+/** Ends a request from before this worker started or became master. Clients may still be paused for it. */
 function judgeLeftover(k: Keeper, turn: Turn, h: Handover, request: OpenRequest, registry: Registry): void {
   const { name } = k.settings;
   if (request.state === 'handing-over' && request.target === name && registry.epoch > request.epoch) {
@@ -154,7 +160,7 @@ function decideCheck(
   registry: Registry,
   obs: Observation,
 ): void {
-  // A server that has just started gives its vote when it is lease_ttl old.
+  // A server that has just started grants its vote only after lease_ttl.
   const late = due(k, turn, h.since + Math.max(checkBoundMs, k.settings.leaseTtlMs + voteSlackMs));
   const verdict = judgeRequest(k, turn, m, request, registry, obs, h.since, late);
   if (verdict.kind === 'wait') return;
@@ -168,8 +174,8 @@ function decideCheck(
 }
 
 /**
- * Clients wait from here on: nothing that can be waited for before is waited for in the pause. And a majority has the row of the
- * request, so that every next master knows that there is something to resume.
+ * Pauses PgBouncer. Clients wait from here on, so every other wait comes first. The request must be
+ * established, so that any later master knows that it has to resume the pools.
  */
 function decidePause(k: Keeper, turn: Turn, m: Master, h: Handover, registry: Registry): void {
   if (!namesPools(k)) return enter(k, h, 'mark');
@@ -186,7 +192,7 @@ function decidePause(k: Keeper, turn: Turn, m: Master, h: Handover, registry: Re
   pausePools(k, turn, h.request);
 }
 
-/** after_command first: it may be what tells PgBouncer where the master is. */
+/** Waits for after_command first, because that may be what tells PgBouncer where the master is. */
 function decideResume(k: Keeper, turn: Turn, m: Master, h: Handover): void {
   if (m.commandRuns) return;
   if (!h.sent) {
@@ -197,7 +203,7 @@ function decideResume(k: Keeper, turn: Turn, m: Master, h: Handover): void {
   if (due(k, turn, h.since + resumeBoundMs)) enter(k, h, 'tell');
 }
 
-/** The last moment to say no: everything is judged once more, then the row is written that gives the place away. */
+/** The last chance to refuse: repeats all checks, then writes "handing-over" into the cluster state. */
 function decideMark(
   k: Keeper,
   turn: Turn,
@@ -228,7 +234,7 @@ function decideMark(
   return true;
 }
 
-/** On the target and on a majority: whoever elects now knows whose turn it is. Then the server stops. */
+/** Stops the server once the target and a majority have "handing-over", so any election knows the target. */
 function decideReach(k: Keeper, turn: Turn, h: Handover, registry: Registry, obs: Observation): boolean {
   const { lsn, target } = h;
   if (lsn === null || target === null) return false;
@@ -265,7 +271,8 @@ export function ingestHandover(
   if (h === null) return;
   if (event.kind === 'own-checkpoint' && h.phase === 'checkpoint') {
     if (!event.ok) return fail(k, turn, h, `the checkpoint failed: ${event.detail}`);
-    // The stop writes what has changed since: after a long one that is too much again.
+    // The shutdown checkpoint writes what has changed since this one. After a long one that is too much, so
+    // repeat.
     const tookMs = k.now - h.since;
     h.checkpoints += 1;
     const isLast = h.checkpoints >= checkpointTries;
