@@ -1,11 +1,11 @@
-/** pino, set up once: JSON on stdout, readable lines on a terminal. Reasons are logged here and nowhere else. */
+/** Sets up pino: JSON on stdout, readable lines on a terminal. Reasons are logged here and nowhere else. */
 import pino, { type Logger } from 'pino';
 import { isWarning, type ReasonRecord, sentence } from './core/model/reasons.js';
 import type { DecisionLog } from './ports.js';
 
 export type { Logger };
 
-/** One readable line: time, level, sentence; the numbers stay in JSON mode. */
+/** One readable line with time, level and message. Only the JSON format has the details. */
 function prettyLine(json: string): string {
   const { time, level, node, msg, error } = JSON.parse(json) as {
     time: number;
@@ -29,7 +29,10 @@ export function createLogger(
   return pino({ level, base: { node }, timestamp: () => `,"time":${Date.now()}` }, destination);
 }
 
-/** A reader of the log that goes away ends a command, but must not end what guards a server. */
+/**
+ * Ignores errors on stdout and stderr. A closed pipe may end a command, but not a process that protects a
+ * server.
+ */
 export function goOnWithoutReader(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.removeAllListeners('error');

@@ -1,6 +1,6 @@
 /**
- * What the worker needs from the world: small interfaces, each answered by events. Adapters in postgres/ and process/
- * implement them; a simulation can too. No implementation here.
+ * The interfaces through which the worker acts. Their results come back as events. The adapters in postgres/
+ * and process/ implement them, and so can a simulation.
  */
 
 import type { GuardOrder } from './core/guard-deadline.js';
@@ -8,24 +8,24 @@ import type { Command, Effect, Heed, RejoinMode } from './core/model/effects.js'
 import type { KeeperEvent } from './core/model/events.js';
 import type { ReasonRecord } from './core/model/reasons.js';
 
-/** Where adapters put what happened. */
+/** How an adapter sends an event to the worker. */
 export type Emit = (event: KeeperEvent) => void;
 
 export interface Clock {
   /** Monotonic, ms; counts while the process is stopped. */
   monotonicMs(): number;
-  /** Wall time, ms since 1970: for display, and to notice that the machine slept. */
+  /** Wall time in ms since 1970. It is used for display, and to detect that the host was suspended. */
   wallMs(): number;
-  /** Time since the machine started, ms, its sleep included; where unknown, wall time stands in. */
+  /** Time since boot in ms, including suspension. Wall time is used if this is missing. */
   bootMs?(): number;
-  /** Calls back once, not before `atMs` of the monotonic clock. Returns a cancel. */
+  /** Calls back once, not before `atMs` of the monotonic clock. Returns a function that cancels the call. */
   wakeAt(atMs: number, callback: () => void): () => void;
 }
 
-/** Null conninfo = the own server, null database = that of the conninfo. */
+/** A null conninfo means the local server. A null database means that of the conninfo. */
 export type SessionRequest = Omit<Extract<Effect, { kind: 'open' }>, 'kind'>;
 
-/** The kept session to each voter, the only hand on that server. */
+/** One lasting session on each voter. Every command for that server goes through it. */
 export interface VoterSessions {
   open(request: SessionRequest): void;
   close(voter: string): void;
@@ -41,7 +41,7 @@ export interface Probe {
 }
 
 export interface Notifications {
-  /** Listens on the master; null conninfo = the own server, null voter = nobody. */
+  /** Listens on the master. A null conninfo means the local server. A null voter stops listening. */
   listen(voter: string | null, conninfo: string | null): void;
   end(): Promise<void>;
 }
@@ -49,20 +49,26 @@ export interface Notifications {
 /** The PostgreSQL server beside the worker, as a set of processes and files. */
 export interface OwnServer {
   inspect(): void;
-  /** `diverged`: a standby has WAL that this server lacks, and the mark says so. */
+  /**
+   * Kills and fences the server. `diverged` records in the fence that a standby has WAL that this server
+   * lacks.
+   */
   retire(names: string | null, diverged?: boolean): void;
-  /** As a master only where its own worker stopped it and still holds the lease. */
+  /** 'master' is allowed only if this worker stopped the server and still holds the lease. */
   start(as: 'standby' | 'master'): void;
   checkpoint(deadlineMs: number): void;
   /** A clean stop. */
   stop(deadlineMs: number): void;
   /**
-   * `follow`: the primary_conninfo with which the server comes back. `mayEmpty`: the old data may be removed before a copy is there,
-   * where it cannot be made beside them.
+   * `follow` is the primary_conninfo with which the server comes back. `mayEmpty` allows removing the old
+   * data first, if a copy cannot be made beside it.
    */
   rejoin(source: string, mode: RejoinMode, follow: string, mayEmpty: boolean): void;
   endWalReceiver(): void;
-  /** Where the nodes are, for a time when the own data cannot be read; may a boot of the host fence this server (null = as before)? */
+  /**
+   * Stores the nodes' addresses, for use when the local data cannot be read. `isKept` says whether this
+   * server may be fenced after a boot of the host. Null leaves that unchanged.
+   */
   remember?(
     nodes: readonly { readonly name: string; readonly conninfo: string }[],
     isKept: boolean | null,
@@ -87,15 +93,15 @@ export interface Pools {
   resume(): void;
 }
 
-/** Where decisions are told: one line per reason, all its numbers. */
+/** Logs each decision as one line, with all its details. */
 export interface DecisionLog {
   decision(record: ReasonRecord, state: string): void;
 }
 
-/** A process of its own that ends the server when a deadline passes and nothing is heard of the worker. */
+/** A separate process that kills the server if the worker lets a deadline pass. */
 export interface Guard {
   tell(order: GuardOrder): void;
-  /** The worker ends. `stays`: what was told last holds on without it. */
+  /** Called when the worker stops. With `stays`, the guard keeps enforcing its last order. */
   end(stays: boolean): Promise<void>;
 }
 

@@ -37,7 +37,7 @@ export interface LocalArchiver {
   readonly segmentBytes: number;
   readonly systemIdentifier: string;
   readonly inRecovery: boolean;
-  /** That it writes or receives. Null on a standby that does not stream. */
+  /** The timeline that the server writes or receives. Null on a standby that does not stream. */
   readonly timeline: number | null;
   /** The registered master. */
   readonly master: { readonly name: string; readonly conninfo: string } | null;
@@ -57,7 +57,7 @@ export function localArchiver(client: pg.Client, deadlineMs: number): Promise<Lo
   return rowOf(client, sql, deadlineMs);
 }
 
-/** Does that node stream from this server, and has its worker a session here? */
+/** Whether `node` streams from this server, and whether its worker has a session here. */
 export async function presenceOf(
   client: pg.Client,
   node: string,

@@ -1,6 +1,7 @@
 /**
- * What each command does on the session that holds (or may take) a server's vote. The role is checked again right
- * before anything that only fits one role. Any error here ends the session (voter-sessions.ts).
+ * Runs each command on the session that holds, or may take, a server's vote. A command that needs a master or
+ * a standby checks the server's role again just before it acts. Any error here ends the session
+ * (voter-sessions.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../core/model/effects.js';
@@ -104,7 +105,7 @@ async function reload(session: SessionContext): Promise<Answer> {
   return done;
 }
 
-/** Returns primary_slot_name. */
+/** Throws unless pg_is_in_recovery() equals `wanted`. Returns primary_slot_name. */
 async function requireRecovery(session: SessionContext, wanted: boolean): Promise<string> {
   const { rows } = await session.client.query<{ recovering: boolean; slot: string }>(
     `select pg_is_in_recovery() as recovering, current_setting('primary_slot_name') as slot`,
@@ -118,7 +119,7 @@ async function requireRecovery(session: SessionContext, wanted: boolean): Promis
   return rows[0].slot;
 }
 
-/** `slots` null: nobody is there to stream from. */
+/** `slots` are the slots of the new upstream server. Null means that there is no server to stream from. */
 async function follow(
   session: SessionContext,
   conninfo: string,
@@ -126,14 +127,17 @@ async function follow(
 ): Promise<Answer> {
   const slot = await requireRecovery(session, true);
   await alterSystem(session, 'primary_conninfo', conninfo);
-  // A slot is on one server only, unless somebody made it on the others too.
+  // Slots are not replicated, so the new upstream server may lack the one that this standby uses.
   if (slots !== null && slot !== '' && !slots.includes(slot))
     await alterSystem(session, 'primary_slot_name', '');
   await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);
   return reload(session);
 }
 
-/** Known to the server only from its file; a role that may not reset it leaves it there, and the node is rejoined instead. */
+/**
+ * The server knows pg_keeper.fenced only from its configuration file. If the role may not reset it, the
+ * setting stays and the node is rejoined instead.
+ */
 async function clearFence(session: SessionContext): Promise<Answer> {
   try {
     await alterSystem(session, 'pg_keeper.fenced', null);
@@ -145,7 +149,10 @@ async function clearFence(session: SessionContext): Promise<Answer> {
   return reload(session);
 }
 
-/** Returns when this session itself shows the new names; that others act on them is proven elsewhere. */
+/**
+ * Returns when this session shows the new synchronous_standby_names. That does not prove that other processes
+ * use it (hold-proof.ts).
+ */
 async function setNames(session: SessionContext, names: string | null, deadlineMs: number): Promise<Answer> {
   const { client } = session;
   await alterSystem(session, 'synchronous_standby_names', names);
@@ -170,8 +177,9 @@ async function setNames(session: SessionContext, names: string | null, deadlineM
 const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
 
 /**
- * Client sessions and workers' sessions apart: only clients are ended, and no operator's by whose word this happens. A superuser's can be
- * ended by a superuser alone. On a standby an idle session holds up no replay, and survives the promotion.
+ * Terminates client sessions. It spares the workers' sessions, and an operator's session that requested the
+ * failover or resume. It spares idle sessions on a standby, because they do not block replay and they survive
+ * the promotion. Only a superuser can terminate a superuser's session.
  */
 async function endSessions(session: SessionContext): Promise<void> {
   await session.client.query(`with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity a
@@ -189,13 +197,17 @@ async function resumeReplay(session: SessionContext): Promise<Answer> {
   return done;
 }
 
-/** Of 2 ms: so long is left of recovery as a rule. */
+/** Steps of 2 ms. Recovery usually ends within that time. */
 const promotionSteps = 50;
 
 /**
- * The startup process would notice the request after its pause between two tries to stream. The pause is short only now: with each try a
- * process starts, and the election needs the processor. The request comes before the reload, which would have it try once more, and the
- * promotion wait for the end of that. All in one statement, which goes on if this worker dies, and returns as soon as the server is writable.
+ * Promotes the server. The startup process notices the request only after its pause between two attempts to
+ * stream, so that pause is shortened. This is not done earlier, because each attempt starts a process and the
+ * election needs the CPU.
+ *
+ * pg_promote() comes before the reload. Otherwise the reload would start another attempt to stream, and the
+ * promotion would wait for it. Both are in one statement, which continues if this worker dies. It returns as
+ * soon as the server is writable.
  */
 async function promote(
   session: SessionContext,

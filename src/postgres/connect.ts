@@ -18,29 +18,31 @@ export interface OpenOptions {
   readonly applicationName: string;
   readonly connectTimeoutMs: number;
   /**
-   * How long a server that took the connection may need until it is ready for queries, ms; default: all of it within
-   * connectTimeoutMs. A busy one has begun by then: who hangs up and comes again makes it busier still.
+   * How long a server that accepted the connection may take to get ready for queries, in ms. By default
+   * connectTimeoutMs covers both steps. A busy server has already started a backend by then, and reconnecting
+   * would add to its load.
    */
   readonly startupTimeoutMs?: number;
   /**
-   * A connection that speaks the streaming protocol's commands, as pg_basebackup and WAL receivers use. 'database': and SQL, without
-   * parameters. It takes one of max_wal_senders, so it is to be had when clients have taken all of max_connections.
+   * Opens a replication connection, as pg_basebackup and WAL receivers do. With 'database' it also accepts
+   * SQL without parameters. It counts against max_wal_senders, so it is available when clients have used up
+   * max_connections.
    */
   readonly replication?: true | 'database';
-  /** By the conninfo and the password file alone, whatever PGPASSWORD says here. */
+  /** Ignores PGPASSWORD: the password must come from the conninfo or the password file. */
   readonly ownPasswordOnly?: boolean;
-  /** Of a PgBouncer: it knows no SQL. */
+  /** The target is PgBouncer's admin console, which does not accept SQL. */
   readonly adminConsole?: boolean;
 }
 
-/** Where a conninfo leads; of several hosts, the first. Throws ConninfoError. */
+/** The server that a conninfo names, or the first of several. Throws ConninfoError. */
 export function targetOf(conninfo: string): Target {
   return targetIn(resolveKeywords(conninfo));
 }
 
 /**
- * The server chooses the number. Each attempt occupies a thread of Node's small pool until it is done, also
- * after a timeout, so there must be a limit. This one takes about a second.
+ * The server chooses the number of iterations. Each attempt occupies a thread of Node's small pool until it
+ * is done, even after a timeout, so there must be a limit. This many take about a second.
  */
 const mostScramIterations = 2_000_000;
 
@@ -81,7 +83,7 @@ function streamOf(client: pg.Client): Duplex {
   return client.connection.stream;
 }
 
-/** Closes the socket at once, without waiting for the other side, which may be frozen. */
+/** Closes the socket at once, without waiting for the other side, which may be hung. */
 export function discardClient(client: pg.Client): void {
   client.on('error', () => undefined);
   streamOf(client).destroy();
@@ -175,7 +177,7 @@ async function open(conninfo: string, options: OpenOptions): Promise<Opened> {
   }
 }
 
-/** A connected client. Its late errors never become uncaught; after a timeout its socket is gone. */
+/** Returns a connected client. Its later errors are never uncaught. A timeout closes its socket. */
 export async function openClient(conninfo: string, options: OpenOptions): Promise<pg.Client> {
   return (await open(conninfo, options)).client;
 }
@@ -198,7 +200,7 @@ export async function clientConfigOf(
   return config;
 }
 
-/** A query with a deadline of our own; after it the session is of no use and its socket is closed. */
+/** Runs a query with a client-side deadline. When the deadline passes, the socket is closed. */
 export async function queryWithDeadline(
   client: pg.Client,
   text: string,
@@ -222,7 +224,7 @@ export async function queryWithDeadline(
   }
 }
 
-/** For one question or some: hangs up whatever comes of it, and does not wait for that. */
+/** Runs `work` on a new connection. Always closes the connection afterwards, without waiting for that. */
 export async function withClient<T>(
   conninfo: string,
   options: OpenOptions,

@@ -1,7 +1,7 @@
 /**
- * How `status` and `check` learn of a stalled or full disk on another host. While the trouble lasts, the worker
- * keeps a session on every node and puts the trouble into its application_name. That needs no write, and it
- * works while the worker's own server is down.
+ * How `status` and `check` learn of a stalled or full disk on another host. While the trouble lasts, the
+ * worker keeps a session on every node and puts the trouble into its application_name. That needs no write,
+ * and it works while the local server is down.
  */
 import { queryWithDeadline } from './connect.js';
 import { KeptSession } from './kept-session.js';
@@ -12,7 +12,7 @@ export interface DiskTrouble {
   readonly place: 'data' | 'wal';
 }
 
-/** The most serious first: a session has one name. */
+/** The most serious comes first, because a session can show only one. */
 const allTroubles: readonly DiskTrouble[] = [
   { kind: 'stalled', place: 'wal' },
   { kind: 'stalled', place: 'data' },
@@ -27,7 +27,7 @@ function noticeOf({ kind, place }: DiskTrouble, node: string): string {
   return `pgkeeper disk ${kind} ${place} ${node}`.slice(0, 63);
 }
 
-/** What the names of these sessions say about that node. */
+/** The most serious trouble that these application_names report for `node`. */
 export function troubleIn(notices: readonly string[], node: string): DiskTrouble | null {
   return allTroubles.find((trouble) => notices.includes(noticeOf(trouble, node))) ?? null;
 }

@@ -1,4 +1,7 @@
-/** Socket errors and SQLSTATEs -> the few kinds that the rest of the program tells apart. Messages carry no passwords. */
+/**
+ * Sorts socket errors and SQLSTATEs into the few kinds that the rest of the program tells apart. Messages
+ * carry no passwords.
+ */
 import { maskedMessageOf } from '../text/error-text.js';
 
 export type FailureKind =
@@ -88,8 +91,8 @@ function cannotConnectNow(message: string): FailureKind {
 }
 
 /**
- * 57P01 has two causes. A stop asked for is raised where interrupts are processed; a backend whose postmaster is gone says
- * it where it waits for its client: that is a crash. The routine's name does not depend on the server's language.
+ * 57P01 has two causes. A requested shutdown raises it in ProcessInterrupts. A backend whose postmaster has
+ * crashed raises it while it waits for its client. The routine's name tells them apart in any language.
  */
 function adminShutdown(routine: string): FailureKind {
   return routine === '' || routine === 'ProcessInterrupts' ? 'admin-shutdown' : 'cut';
@@ -119,7 +122,7 @@ function kindOfClientError(error: unknown, message: string): FailureKind {
   if (error instanceof ConninfoError || fieldOf(error, 'path') !== '') return 'local';
   const known = bySocketCode[fieldOf(error, 'code')];
   if (known !== undefined) return known;
-  // The own kernel reports a prohibited route, a filter or an interface that is down.
+  // The local kernel reports a prohibited route, a filter or an interface that is down.
   if (fieldOf(error, 'syscall') !== '') return 'unreachable';
   if (/timeout|timed out/i.test(message)) return 'timeout';
   if (/terminated|ended|closed|not queryable/i.test(message)) return 'cut';
@@ -145,7 +148,7 @@ export function isSilence(kind: FailureKind): boolean {
   return silent.has(kind);
 }
 
-/** Did a living PostgreSQL say this? */
+/** True if the failure came from a running PostgreSQL server. */
 export function speaksProtocol(kind: FailureKind): boolean {
   return !silent.has(kind) && kind !== 'local' && kind !== 'protocol';
 }

@@ -3,7 +3,10 @@
 /** The name as PostgreSQL compares it. The database's collation could map I to a dotless i. */
 export const fileSettingNameSql = 'lower(name collate "C")';
 
-/** Selects synchronous_standby_names from the operator's files. The worker's override is in postgresql.auto.conf. */
+/**
+ * Selects synchronous_standby_names from the operator's files. It skips postgresql.auto.conf, which has the
+ * worker's override.
+ */
 export const configuredStandbyNamesSql = (view: string): string => `select setting from ${view}
   where ${fileSettingNameSql} = 'synchronous_standby_names' and sourcefile not like '%/postgresql.auto.conf'
   order by seqno desc limit 1`;

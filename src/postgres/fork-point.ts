@@ -8,7 +8,7 @@ type Query = (sql: string, values: unknown[]) => Promise<{ readonly rows: readon
 const historySql = `select encode(pg_read_binary_file($1, 0, 1048576, true), 'escape') as history`;
 const insufficientPrivilege = '42501';
 
-/** Adds `forkedAt`. Any other server costs no statement. */
+/** Adds `forkedAt` for a server that was promoted by hand. Runs no statement for any other server. */
 export async function withForkPoint(query: Query, observation: Observation): Promise<Observation> {
   if (!isManualPromotion(observation)) return observation;
   const path = `pg_wal/${observation.timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;

@@ -1,7 +1,10 @@
 /**
- * Is `pgkeeper_hold` really in effect? SHOW proves nothing: waiting is switched on by the checkpointer alone, and every
- * walsender keeps its own copy of names and k. Proof, all of it: a fresh session shows the hold (so the postmaster has
- * reloaded and every later process starts with it), no walsender has a priority, a marker commit is seen waiting.
+ * Proves that the commit hold is in effect. SHOW is not enough: only the checkpointer switches waiting on,
+ * and every walsender keeps its own copy of synchronous_standby_names. The proof has three parts.
+ *
+ * 1. A new session shows the commit hold. So the postmaster has reloaded, and later processes inherit it.
+ * 2. No walsender has a synchronous priority.
+ * 3. A marker commit is seen waiting.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { withKeywords } from '../core/formats/conninfo.js';
@@ -11,7 +14,7 @@ import { maskedMessageOf } from '../text/error-text.js';
 import { discardClient, openClient } from './connect.js';
 import type { SessionContext } from './session-context.js';
 
-/** It is asked for again at once, each time by a new connection and a commit. */
+/** The pause after a failed proof. The core retries at once, and each try costs a connection and a commit. */
 const againMs = 20;
 
 async function notProven(detail: string): Promise<Answer> {
@@ -26,7 +29,8 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
   );
   const conninfo = withKeywords(session.conninfo, { dbname: database[0]?.name ?? 'postgres' });
   const options = { applicationName: 'pgkeeper marker', connectTimeoutMs: deadlineMs / 2 };
-  // Clients whose commits wait may have taken every connection: no reason to lose this session, and the vote with it.
+  // Clients whose commits wait may have used up all connections. That must not end this session, which holds
+  // the vote.
   const marker = await openClient(conninfo, options).catch(maskedMessageOf);
   if (typeof marker === 'string') return notProven(`no new session: ${marker}`);
   try {
@@ -45,7 +49,7 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
       );
     return await watch(session, rows[0].pid, () => finished, until);
   } finally {
-    // The waiting marker is ended from this session; its transaction is a message nobody reads.
+    // Terminate the waiting marker. Its transaction contains only a message that nobody reads.
     discardClient(marker);
     await session.client.query(
       `select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgkeeper marker' and usename = current_user`,

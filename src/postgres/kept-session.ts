@@ -1,6 +1,6 @@
 /**
- * A session for what is done every few seconds: kept until the next time, since a server that logs its connections would log nothing
- * else otherwise, and each new one is a new process there. One use at a time.
+ * A session for work that is repeated every few seconds. It stays open between uses, because each new
+ * connection starts a server process and log_connections would flood the log. It allows one use at a time.
  */
 import type pg from 'pg';
 import { discardClient, openClient } from './connect.js';
@@ -15,8 +15,8 @@ export class KeptSession {
   }
 
   /**
-   * Opens it where there is none, or another conninfo is given. Throws when it cannot be opened within `deadlineMs`, and what `work`
-   * throws: then the session is given up.
+   * Runs `work`, and first connects if there is no session for this conninfo. Throws if connecting takes
+   * longer than `deadlineMs`. If `work` throws, the session is closed and the error is passed on.
    */
   async run<T>(conninfo: string, deadlineMs: number, work: (client: pg.Client) => Promise<T>): Promise<T> {
     if (this.#conninfo !== conninfo) this.end();
@@ -38,7 +38,7 @@ export class KeptSession {
       applicationName: this.#applicationName,
       connectTimeoutMs: deadlineMs,
     });
-    // Ended by the server meanwhile: not found out by the next one who uses it.
+    // Forget a session that the server has ended, so that the next use reconnects instead of failing.
     client.once('end', () => this.#forget(client));
     this.#conninfo = conninfo;
     this.#client = client;

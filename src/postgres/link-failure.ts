@@ -1,4 +1,4 @@
-/** PostgreSQL's and the network's many failures -> the few that decisions know. */
+/** Maps the many failures of PostgreSQL and the network to the few that the core distinguishes. */
 import type { LinkFailure } from '../core/model/types.js';
 import type { FailureKind } from './failure.js';
 
@@ -8,7 +8,8 @@ export function linkFailureOf(kind: FailureKind): LinkFailure {
       return 'refused';
     case 'timeout':
       return 'timeout';
-    // A local error or a foreign answer is neither a sign of life nor, as `refused` is, evidence of a crash.
+    // A local error or an answer in another protocol is no sign of life. Unlike `refused`, it is no evidence
+    // of a crash either.
     case 'local':
     case 'protocol':
     case 'unreachable':
@@ -23,7 +24,7 @@ export function linkFailureOf(kind: FailureKind): LinkFailure {
     case 'shutting-down':
       return 'shutting-down';
     default:
-      // Whatever else it said, it spoke the protocol.
+      // Any other error came from a running PostgreSQL server.
       return 'speaks';
   }
 }

@@ -1,4 +1,4 @@
-/** A look at a server: one statement, and what makes its parts fit together. */
+/** Polls a server, and makes the parts of the observation consistent with each other. */
 import type pg from 'pg';
 import type { WitnessKey } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
@@ -16,14 +16,20 @@ import {
   witnessValues,
 } from './witness.js';
 
-/** Of pg_locks l: who has that lock, or waits for it, lets nobody else read the registry. */
+/**
+ * A condition on pg_locks `l`: this lock blocks all readers of the cluster state, even while it is only
+ * waited for.
+ */
 export const keepsReadersOut = `l.mode = 'AccessExclusiveLock' and l.relation = to_regclass('pgkeeper.cluster_state')
   and l.database = (select oid from pg_database where datname = current_database())`;
 
 const undefinedTable = '42P01';
-/** Replay on a standby needed what the look had locked or read; it is over by the next one, and the vote of the session stays. */
+/**
+ * The poll conflicted with replay on a standby. The conflict is over by the next poll, and the session keeps
+ * its vote.
+ */
 const recoveryConflict = '40001';
-/** pg_is_wal_replay_paused() on a server that has left recovery since the same look asked whether it is in recovery. */
+/** Raised by pg_is_wal_replay_paused() if the server leaves recovery in the middle of a poll. */
 const recoveryEnded = '55000';
 
 export async function observe(session: SessionContext): Promise<Answer> {
@@ -37,7 +43,8 @@ export async function observe(session: SessionContext): Promise<Answer> {
     const { code } = error as { code?: string };
     const isUnreadable = code === noRight || code === lockTimeout;
     if (code === undefinedTable || isUnreadable) session.schemaKnown = false;
-    // A server never goes back into recovery, so once more is enough; without it a promotion would cost the vote that it rests on.
+    // A server never goes back into recovery, so one retry is enough. Without the retry, a promotion could
+    // end the session that holds the vote.
     else if (code !== recoveryEnded && code !== recoveryConflict) throw error;
     return withMemory(session, await observeOnce(session), isUnreadable);
   }
@@ -59,10 +66,14 @@ async function findSchema(client: pg.Client): Promise<Schema> {
 }
 
 /**
- * This role lost the right to read the registry (a REVOKE, a restore that brings its grants last), or somebody has locked its table or waits to (a
- * VACUUM FULL behind a pg_dump). A session that failed for it would be a lost vote, and a master that is fenced leaves nobody who could grant that
- * right again, and its lock on every standby: so the master goes on by the row that was read last, and is told so (local-cluster-state.ts). A standby is
- * without a registry: it could not write the row of a new epoch, or not tell which row is its last one.
+ * Fills in the last known cluster state on a master whose registry is unreadable. That happens when the role
+ * loses its privilege (a REVOKE, or a restore that applies its grants last). It also happens when another
+ * session locks the table or waits to (a VACUUM FULL behind a pg_dump).
+ *
+ * Failing the session would lose the vote and fence the master. Then nobody could grant the privilege again,
+ * and the lock would stay on every standby. So the master continues with the cluster state that was read
+ * last, marked `isRemembered` (local-cluster-state.ts). A standby gets no cluster state: it could not write a
+ * new epoch, or could not tell which version is its latest.
  */
 export function withMemory(
   { memory }: Pick<SessionContext, 'memory'>,
@@ -75,8 +86,10 @@ export function withMemory(
 }
 
 /**
- * The registry row of a look is as old as its beginning, the rest of it is read later: a standby could seem to have replayed everything, and show the
- * row of before (P38, I14), or to stream from a candidate, and show a position of before. So how far it is comes first, by a statement of its own.
+ * Reads a standby's progress in a separate statement, before the rest of the poll. A statement sees tables as
+ * of its start, but reads WAL positions later. With one statement, a standby could appear to have replayed
+ * everything and still show an older cluster state (P38, I14). It could also appear to stream from a
+ * candidate and still show an older position.
  */
 async function progressOf({ client, isWritable }: SessionContext): Promise<Progress> {
   if (isWritable) return {};
@@ -88,7 +101,7 @@ type Progress = Partial<Pick<ObservationRow, 'wal_receiver' | 'at_end' | 'receiv
 
 async function observeOnce(session: SessionContext): Promise<Observation> {
   const progress = await progressOf(session);
-  // Named, so that the server plans it once a session: an eighth of the time of each look.
+  // A named statement is planned once per session, which cuts the time of a poll to an eighth.
   const { rows } = await session.client.query<ObservationRow>({
     name: session.schemaKnown ? 'look' : 'look_without_registry',
     text: observeSql(session.schemaKnown),
@@ -102,7 +115,10 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
   return withForkPoint((sql, values) => session.client.query(sql, values), observation);
 }
 
-/** The same look on a connection that is not kept. Rejects with PostgreSQL's error, or when one of its two statements takes `deadlineMs`. */
+/**
+ * The same poll on a temporary connection. Rejects with PostgreSQL's error, or when one of its statements
+ * takes longer than `deadlineMs`.
+ */
 export async function observeBy(
   client: pg.Client,
   applicationName: string,
@@ -119,7 +135,10 @@ function joined(progress: Progress, row: ObservationRow): Observation {
   return observationOf(row.in_recovery ? { ...row, ...progress } : row);
 }
 
-/** Whoever has replayed every whole record has replayed everything: the rest of the last one may never come. */
+/**
+ * A standby that has replayed every complete record counts as having replayed everything, because the rest of
+ * the last record may never arrive.
+ */
 function withWholeRecords(session: SessionContext, look: Observation): Observation {
   const { inRecovery, replayed, received } = look;
   if (!inRecovery || replayed >= received || session.endsWithinRecord?.(look) !== true) return look;

@@ -47,7 +47,7 @@ export class MessageReader {
     return message;
   }
 
-  /** The first chunk, after it was made at least so long. */
+  /** Returns the first chunk. Joins all chunks first if it is shorter than `length`. */
   #joined(length: number): Buffer {
     const [first] = this.#chunks;
     if (first !== undefined && first.length >= length) return first;

@@ -1,6 +1,7 @@
 /**
- * Installs and removes the registry without files on the server, with node-pg-migrate. The migrations themselves are generated
- * (scripts/make-migrations.mjs). The other way, CREATE EXTENSION, is not done here; the two exclude each other.
+ * Installs and removes the registry with node-pg-migrate, which needs no files on the server.
+ * scripts/make-migrations.mjs generates the migrations. The alternative is CREATE EXTENSION, and a database
+ * can use only one of the two.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,26 +16,29 @@ export type MigrationOutcome =
   | { readonly kind: 'refused'; readonly reason: string; readonly mend: string };
 
 export interface MigrationOptions {
-  /** How to connect to the master, as pg takes it; every timeout in it is the caller's choice. */
+  /** How to connect to the master. The caller sets any timeouts in it. */
   readonly connection: pg.ClientConfig;
-  /** How long to wait for another run that is going on. Default 30000. */
+  /** How long to wait for a concurrent run. Default 30000. */
   readonly lockTimeoutMs?: number;
   /** How long one statement may take. Default 60000. */
   readonly statementTimeoutMs?: number;
   /** Where the migrations are. Default: those of this package. */
   readonly folder?: string;
-  /** One line per step; default: nobody listens. */
+  /** Receives one line per step. By default nothing is logged. */
   readonly log?: (line: string) => void;
 }
 
 /**
- * The book-keeping of node-pg-migrate has a schema of its own: it must outlive the objects while they are removed, and
- * pgkeeper's schema must hold the same objects whichever way it came.
+ * node-pg-migrate records its migrations in a separate schema. That record must outlive the objects while
+ * they are removed. Also, the schema pgkeeper must have the same objects with either way of installing.
  */
 const bookSchema = 'pgkeeper_migrations';
 const bookTable = 'migrations';
 
-/** One run at a time in a database. Ours alone: node-pg-migrate's own key is the same for every program that uses it. */
+/**
+ * The advisory lock that allows one run at a time in a database. node-pg-migrate's own key is not used,
+ * because every program that uses the library shares it.
+ */
 const runKey = 7_054_131_970_431;
 
 export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> {
@@ -58,7 +62,7 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
   });
 }
 
-/** `confirm` hears which nodes are registered, the master first, and throws where their registry is to stay. */
+/** `confirm` receives the registered nodes, the master first. It throws to keep the registry. */
 export function migrateDown(
   options: MigrationOptions,
   confirm: (nodes: readonly string[]) => Promise<void> = async () => undefined,
@@ -96,7 +100,7 @@ function refused(reason: string, mend: string): MigrationOutcome {
   return { kind: 'refused', reason, mend };
 }
 
-/** Connects, makes sure of the role of the server and of being alone, and always hangs up. */
+/** Connects, checks that the server is a master, and locks out other runs. Always disconnects. */
 async function onMaster(
   options: MigrationOptions,
   run: (client: pg.Client, installed: InstalledSchema) => Promise<MigrationOutcome>,
@@ -108,7 +112,7 @@ async function onMaster(
   try {
     await client.connect();
     await client.query(sessionSettingsSql(major()));
-    // Our own rights and names only: no search_path of the role, no wait without an end, no wait for standbys that are away.
+    // Ignore the role's search_path, bound every statement, and do not wait for standbys, which may be down.
     await client.query(`set search_path = public; set synchronous_commit = local; set check_function_bodies = off;
       set statement_timeout = ${milliseconds(options.statementTimeoutMs ?? 60_000)}`);
     const { rows } = await client.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
@@ -134,7 +138,7 @@ function milliseconds(value: number): number {
   return Math.max(1, Math.ceil(value));
 }
 
-/** A session lock: it goes with the connection, however the run ends. */
+/** Takes a session-level lock, which is released with the connection however the run ends. */
 async function takeTurn(client: pg.Client, timeoutMs: number): Promise<boolean> {
   try {
     await client.query(`set lock_timeout = ${milliseconds(timeoutMs)}`);
@@ -154,8 +158,8 @@ async function hasBook(client: pg.Client): Promise<boolean> {
 }
 
 /**
- * Also where its objects went another way, by DROP SCHEMA pgkeeper CASCADE or a dump without that schema: by what it says they would
- * be there.
+ * Drops the record of migrations. This is also needed after DROP SCHEMA pgkeeper CASCADE, or a restore
+ * without that schema. The record would otherwise claim that the objects exist.
  */
 async function dropBook(client: pg.Client): Promise<void> {
   await client.query(`drop table if exists ${bookSchema}.${bookTable}; drop schema if exists ${bookSchema}`);
@@ -178,7 +182,7 @@ async function runFiles(
     migrationsTable: bookTable,
     createMigrationsSchema: true,
     singleTransaction: true,
-    noLock: true, // ours is held, and theirs is the same for all programs
+    noLock: true, // runKey is held instead
     logger: { info: log, warn: log, error: log },
   });
   return run.length === 0
@@ -187,8 +191,8 @@ async function runFiles(
 }
 
 /**
- * `migrations/` of the package this file belongs to: two levels up from src, three from build/src, one from a bundle in dist.
- * The folder counts only beside the package.json, so that nobody else's migrations are run.
+ * Finds `migrations/` in this package: two levels up from src, three from build/src, one from a bundle in
+ * dist. The folder must be beside a package.json, so that no unrelated migrations are run.
  */
 export function migrationsFolder(start: string = dirname(fileURLToPath(import.meta.url))): string {
   let folder = start;

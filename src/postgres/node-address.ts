@@ -1,6 +1,7 @@
 /**
- * What libpq fills in where a conninfo names no host or port. Of a registered node that must be the same for everybody: the PG*
- * variables of one worker lead to its own server, and pg_stat_wal_receiver shows the host that was filled in.
+ * libpq's defaults for a conninfo without host or port. A registered node must have the same address for
+ * every worker. The PG* variables cannot supply it, because each worker's point to its local server.
+ * pg_stat_wal_receiver shows the host that was filled in.
  */
 import { existsSync } from 'node:fs';
 import { parseConninfo, withKeywords } from '../core/formats/conninfo.js';
@@ -8,7 +9,9 @@ import { readService } from './service-file.js';
 
 export const defaultPort = '5432';
 
-/** The directory is compiled into libpq: Debian's, that of the sources, and another name of the first. */
+/**
+ * The directory is compiled into libpq. These are Debian's, that of a source build, and an alias of Debian's.
+ */
 export const defaultSocketFolders: readonly string[] = ['/var/run/postgresql', '/tmp', '/run/postgresql'];
 
 /** The default directory in which a server of that port listens, else the first that exists. */
@@ -41,7 +44,10 @@ export function wholeConninfo(conninfo: string): string {
 
 const definitions = new Map<string, ReadonlyMap<string, string>>();
 
-/** A node keeps its address while the service file is being replaced: without one it is another voter. */
+/**
+ * Falls back to the last definition that could be read. A node must keep its address while the service file
+ * is being replaced, or it would count as a different voter.
+ */
 function lastDefinition(service: string): ReadonlyMap<string, string> | undefined {
   try {
     definitions.set(service, readService(service));
@@ -51,11 +57,11 @@ function lastDefinition(service: string): ReadonlyMap<string, string> | undefine
   return definitions.get(service);
 }
 
-/** Where a conninfo leads, libpq's defaults and PG* variables applied. */
+/** The server that a conninfo names, after libpq's defaults and the PG* variables are applied. */
 export interface Target {
-  /** What is connected to: hostaddr, where it is given. */
+  /** The address to connect to: hostaddr if it is given, else host. */
   readonly host: string;
-  /** What its certificate and the password file call it: host, where it is given. */
+  /** The name for the certificate and the password file: host if it is given. */
   readonly calledHost: string;
   readonly port: number;
   readonly user: string;

@@ -1,27 +1,35 @@
-/** Notices on the wire (core/lease/notice.ts): the look for them by which a vote is renewed, and the end of sessions that keep one too long. */
+/**
+ * The SQL for notices (core/lease/notice.ts). A renewal checks for notices, and may terminate sessions that
+ * keep one too long.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Heed } from '../core/model/effects.js';
 import type { SessionContext } from './session-context.js';
 import { checkPid, wordKeys } from './votes.js';
 import { isWorkerSql } from './worker-role.js';
 
-/** Anybody can take any advisory lock: only those of workers count. That of a prepared transaction has no pid, and null asks for every session. */
+/**
+ * Any role can take any advisory lock, so only workers' locks count. The join on pid excludes prepared
+ * transactions: their locks have a null pid, for which pg_stat_get_activity() returns every session.
+ */
 const giversSql = `from pg_locks l, pg_stat_get_activity(l.pid) a
   where l.locktype = 'advisory' and l.objsubid = 2 and l.classid = $1::int and l.objid = $2::int and l.granted
     and a.pid = l.pid and ${isWorkerSql}`;
 
-/** A try for that lock would be cheaper, and miss a notice in another database (P4). */
+/** Trying to take the lock would be cheaper, but would miss a notice in another database (P4). */
 const renewSql = `select pg_backend_pid() as pid, exists (select ${giversSql}) as found`;
 
-/** A superuser's session can be ended by a superuser alone: such a notice stays until it is taken back. */
+/**
+ * Only a superuser can terminate a superuser's session. Otherwise that notice stays until it is withdrawn.
+ */
 const endSql = `select pg_terminate_backend(a.pid) ${giversSql}
   and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = a.usesysid
     and (me.rolsuper or not theirs.rolsuper and (pg_has_role(theirs.oid, 'usage') or pg_has_role('pg_signal_backend', 'usage'))))`;
 
-/** Of 2 ms. Whose session was ended is back with its notice after ten at the earliest. */
+/** Polls 2 ms apart. A worker whose session was terminated needs at least 10 ms to give notice again. */
 const endPolls = 5;
 
-/** Has another worker a notice to this one on that server? */
+/** Whether another worker has given notice to this worker on that server. */
 export async function isUnderNotice(session: SessionContext, heed: Exclude<Heed, 'no'>): Promise<boolean> {
   const keys = wordKeys(session, 'notice', session.ownName);
   if (!(await findsNotice(session, keys))) return false;

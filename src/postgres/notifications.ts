@@ -1,8 +1,10 @@
 /**
- * LISTEN on the present master through pg-listen. A notification is a hint that makes the next ordinary read happen
- * sooner, never the truth; so a subscriber is cheap to throw away: one per master, dropped on any error, made anew after
- * a pause. (pg-listen alone would give up after 3 s, never notice a frozen server, and stay deaf after it reconnected to
- * a standby.)
+ * LISTENs on the current master through pg-listen. A notification is only a hint that brings the next poll
+ * forward, so a subscriber is cheap to discard. There is one per master. Any error drops it, and a new one is
+ * made after a pause.
+ *
+ * pg-listen's own reconnection is not enough. It gives up after 3 s, never notices a hung server, and
+ * receives nothing after it has reconnected to a standby.
  */
 import type pg from 'pg';
 import pgListen from 'pg-listen';
@@ -11,9 +13,9 @@ import { clientConfigOf, queryWithDeadline } from './connect.js';
 import { withoutLimits } from './session-settings.js';
 
 const channel = 'pgkeeper';
-/** Every third try of a dead master costs nothing; a master that came back is listened to within this time. */
+/** Retrying a dead master at this interval is cheap. A master that comes back is listened to within it. */
 const retryPauseMs = 1000;
-/** A new master has to be master first: each listener is a new process there. */
+/** Lets a new master finish its promotion first, because each listener starts a process there. */
 const newMasterPauseMs = 250;
 
 type Subscriber = ReturnType<typeof pgListen.default>;
@@ -61,7 +63,7 @@ export class PostgresNotifications implements Notifications {
       { ...config, options: withoutLimits(config.options), query_timeout: deadlineMs },
       {
         parse: (payload: string) => payload,
-        // No try of its own: each is a new process on a server that may be just stopping.
+        // pg-listen must not retry: each try starts a process on a server that may be shutting down.
         retryLimit: 1,
         paranoidChecking: Math.max(1000, deadlineMs * 2),
       },
@@ -88,7 +90,7 @@ export class PostgresNotifications implements Notifications {
     });
   }
 
-  /** close() may hang on a frozen server, so nobody waits for it; a late rejection is nobody's news. */
+  /** close() may block on a hung server, so it is not awaited and its errors are ignored. */
   #drop(): void {
     this.#generation += 1;
     if (this.#timer !== null) clearTimeout(this.#timer);
@@ -106,7 +108,10 @@ export class PostgresNotifications implements Notifications {
   }
 }
 
-/** A standby takes no LISTEN, and would log each one as an error: while its own worker is being elected, say. */
+/**
+ * A standby rejects LISTEN and logs an error each time. The target can still be a standby during its
+ * election.
+ */
 async function refuseStandby(client: pg.Client, deadlineMs: number): Promise<void> {
   const { rows } = await queryWithDeadline(client, 'select pg_is_in_recovery() as standby', [], deadlineMs);
   if (rows[0]?.standby !== false) throw new Error('not a master yet');

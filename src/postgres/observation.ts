@@ -1,4 +1,4 @@
-/** One look at a server: the statement, and how its row becomes an Observation. */
+/** The statement that polls a server, and the conversion of its result to an Observation. */
 
 import { parseLsn } from '../core/formats/lsn.js';
 import { cutMark } from '../core/formats/worker-names.js';
@@ -17,19 +17,22 @@ import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-l
 import { isWorkerSql } from './worker-role.js';
 import { shownNameSql, shownSettingsOf } from './worker-settings.js';
 
-/** In pg_replication_slots: its WAL was removed. */
+/** A condition on pg_replication_slots: the slot's WAL was removed. */
 export const lostSlot = `(wal_status is not distinct from 'lost')`;
 
-/** Slots that WAL can be streamed by; a lost one refuses it. */
+/** A condition on pg_replication_slots: a standby can stream through this slot. */
 export const usableSlot = `slot_type = 'physical' and not temporary and not ${lostSlot}`;
 
-/** The interval an election sets so that no startup process sleeps; seen again, it is the mark of our override. */
+/**
+ * The wal_retrieve_retry_interval that an election sets, so that no startup process sleeps for long. The odd
+ * value identifies it as pgkeeper's override.
+ */
 export const shortRetryInterval = '11ms';
 
 /**
- * Workers with a session here, by a pattern whose group is the name; a name that fills application_name may be cut, and is marked.
- * With track_activities = off nobody knows when a session was last used: one that
- * holds a vote counts as used just now.
+ * Selects the workers that have a session on this server. The group in `pattern` captures the node name. A
+ * name that fills application_name may be truncated, and gets `cutMark`. With track_activities = off, a
+ * session's last use is unknown. A session that holds a vote then counts as used just now.
  */
 export const workersSql = (pattern: string): string => `(select json_agg(json_build_object(
     'name', w.name || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end,
@@ -39,17 +42,20 @@ export const workersSql = (pattern: string): string => `(select json_agg(json_bu
     from pg_stat_activity a, substring(a.application_name from ${pattern}) as w(name) where w.name is not null
       and ${isWorkerSql})`;
 
-/** An operator's session that says so in a pause (functions/resume.sql); looked for in a pause only. */
+/**
+ * Whether an operator's session asks to end the pause (functions/resume.sql). Checked only on a standby,
+ * during a pause.
+ */
 const overruledSql = `case when r.recovering and exists (select from pgkeeper.cluster_state c where c.nodes @? '$[*].pause')
   then exists (select from pg_locks l where l.objid = (select ${resumeLockObject} from pgkeeper.cluster_state)::oid
     and ${isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)')})
   else false end`;
 
-/** Like activitySql in the place of the view. */
+/** Replaces the view pg_stat_replication, for the same reason as activitySql. */
 const replicationSql = `pg_stat_replication as materialized (select a.application_name, w.*
     from pg_stat_get_wal_senders() w join pg_stat_activity a using (pid))`;
 
-/** A standby has read all WAL that it has: its startup process waits for more. */
+/** True if a standby has read all its WAL, so that its startup process waits for more. */
 const waitsForWalSql = `exists (select from pg_stat_activity where backend_type = 'startup'
     and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream', 'RecoveryWalAll'))`;
 
@@ -57,15 +63,16 @@ const walReceiverSql = `(select json_build_object('status', status, 'host', send
     extract(epoch from clock_timestamp() - last_msg_receipt_time) * 1000) from pg_stat_wal_receiver)`;
 
 /**
- * What has to be at least as old as the rest of a look, from left to right: whom a standby streams from and whether it has read all it has, then
- * what it has received, then what is replayed. The registry row comes last, by the look itself.
+ * The values that must be read before the rest of a poll. The order matters: first the upstream server and
+ * whether all WAL has been read, then the received position, then the replayed one. The cluster state is read
+ * last, by observeSql.
  */
 export const progressSql = `with ${activitySql} select ${walReceiverSql} as wal_receiver, ${waitsForWalSql} as at_end,
   pg_last_wal_receive_lsn()::text as received, pg_last_wal_replay_lsn()::text as position`;
 
 /**
- * $1 = application_name to show from now on (it carries the worker's state).
- * Positions of a standby are read receive first, replay second: greatest() of the two never says too much.
+ * $1 is the new application_name, which carries the worker's state. On a standby the received position is
+ * read before the replayed one, so the greater of the two never overstates.
  */
 export const observeSql = (withRegistry: boolean): string => `
 with ${activitySql}, ${replicationSql}
@@ -160,7 +167,7 @@ function withWholeConninfo(voter: Voter): Voter {
   return conninfo === voter.conninfo ? voter : { ...voter, conninfo };
 }
 
-/** A row without a first node yet is no registry. */
+/** Returns null until the first node is registered. */
 export function registryOf(json: RegistryJson | null): Registry | null {
   if (json === null || json.systemIdentifier === null || json.nodes.length === 0) return null;
   return {

@@ -1,4 +1,7 @@
-/** The advisory lock by which an operator's session asks the worker of a standby to take over; also in extension/sql/functions/failover_here.sql. */
+/**
+ * The advisory locks by which an operator's session asks a standby's worker to take over.
+ * extension/sql/functions/failover_here.sql uses the same keys.
+ */
 
 /** 'pgkf' */
 export const operatorLockClass = 0x70676b66;
@@ -9,14 +12,14 @@ export const operatorLock = { takeOver: 1, acceptLoss: 2 } as const;
 export const resumeLockClass = 0x70676b70;
 
 /**
- * Its object, of a row of cluster_state. A word on this pause alone: a session that was left open must not end a later one, whose
- * master is alive.
+ * The second key of the resume lock, computed from the cluster state. It ties the request to the current
+ * pause. A session that was left open must not end a later pause, whose master is alive.
  */
 export const resumeLockObject = '(version % 2147483647)::int';
 
 /**
- * Anybody may take any advisory lock, so a lock counts as an operator's word only in a session of a role that may call the
- * function that takes it, or of the worker's own. `l` is the row of pg_locks.
+ * A condition on pg_locks `l`: this lock is an operator's request. Any role can take any advisory lock. So
+ * the holder must be the worker's role, or a role that may call the function that takes the lock.
  */
 export const isOperatorsLock = (lockClass: number, functionName: string): string => `l.locktype = 'advisory'
     and l.granted and l.objsubid = 2 and l.classid = ${lockClass}

@@ -1,11 +1,11 @@
-/** What became of a request, and the end of a pause: written like the registry, of which both are part. */
+/** Writes the outcome of a request and the end of a pause. Both are registry writes (registry.ts). */
 import { sql } from 'kysely';
 import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
 import { writtenOrBusy } from './registry.js';
 import type { SessionContext } from './session-context.js';
 
-/** Only an open request changes: what is finished stays. */
+/** Updates only an open request. A finished request never changes. */
 export function writeRequest(
   session: SessionContext,
   { id, state, target, reason, epoch }: Extract<Command, { kind: 'write-request' }>,

@@ -1,6 +1,7 @@
 /**
- * PAUSE and RESUME on the admin consoles of the PgBouncers, each outcome one event. A console takes single commands of its own
- * only. PAUSE outlives the session that sent it: whatever is not certain counts as paused and is resumed.
+ * Sends PAUSE and RESUME to the PgBouncer admin consoles, and reports each outcome as one event. A console
+ * accepts only its own commands, one at a time. PAUSE outlives the session that sent it. So a PgBouncer whose
+ * state is uncertain counts as paused, and is resumed.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -10,14 +11,16 @@ import { maskedMessageOf } from '../text/error-text.js';
 import { discardClient, noPassword, openClient, queryWithDeadline } from './connect.js';
 
 const connectBoundMs = 2000;
-/** RESUME and what comes before it take no time on a PgBouncer that works. */
+/** A healthy PgBouncer answers every command except PAUSE at once. */
 const commandBoundMs = 2000;
 const retryMs = 250;
 const givenUpAfterMs = 600_000;
-/** One text for whoever finds it: nobody can tell an operator's pause from that of a worker that has died since. */
+/** One message for both cases: a pause by an operator looks the same as one by a worker that has died. */
 const pausedAlready = 'it is paused already; RESUME it first';
 
-/** What does not answer by the first is told, and asked on at intervals of the second. */
+/**
+ * A PgBouncer that does not answer is reported after `toldAfterMs`, and then retried every `askedEveryMs`.
+ */
 export interface Patience {
   readonly toldAfterMs: number;
   readonly askedEveryMs: number;
@@ -33,7 +36,7 @@ export class PgBouncerPools implements Pools {
   readonly #options: PoolsOptions;
   readonly #emit: Emit;
   readonly #patience: Patience;
-  /** Paused by this worker: resumed also if the settings name them no longer. */
+  /** The consoles that this worker paused. They are resumed even if the settings no longer list them. */
   #paused: readonly string[] = [];
   /** A later PAUSE or RESUME ends the attempts of an earlier one. */
   #turn = 0;
@@ -57,7 +60,10 @@ export class PgBouncerPools implements Pools {
     this.#last = this.#last.then(() => this.#resume(turn));
   }
 
-  /** None is paused unless all can be. What an earlier pause has left is resumed first, so that any pause found after that is not ours. */
+  /**
+   * Pauses all PgBouncers or none. It first resumes any that this worker left paused, so a pause that is
+   * found afterwards is somebody else's.
+   */
   async #pause(deadlineMs: number, turn: number): Promise<void> {
     const consoles = this.#options.consoles();
     const left = await this.#resumeAll(this.#paused, 0, turn);
@@ -109,7 +115,7 @@ export class PgBouncerPools implements Pools {
     });
   }
 
-  /** Whoever is silent still counts as paused, and is asked on. */
+  /** A PgBouncer that does not answer still counts as paused, and is retried in the background. */
   async #resumeAll(
     consoles: readonly string[],
     boundMs: number,
@@ -139,12 +145,12 @@ export class PgBouncerPools implements Pools {
     }
   }
 
-  /** Was it paused? A text: it could not be reached, and why. Tried once at least. */
+  /** Returns whether PgBouncer was paused, or an error text. Tries at least once. */
   async #resumeWithin(conninfo: string, boundMs: number): Promise<boolean | string> {
     const until = performance.now() + boundMs;
     for (;;) {
       try {
-        // Where the master is may have been written into its files meanwhile.
+        // PgBouncer's configuration may have been changed to point to the new master.
         await this.#command(conninfo, 'RELOAD', commandBoundMs).catch(() => undefined);
         await this.#command(conninfo, 'RESUME', commandBoundMs);
         return true;
@@ -179,7 +185,7 @@ function openConsole(conninfo: string, applicationName: string): Promise<pg.Clie
   return openClient(conninfo, { applicationName, connectTimeoutMs: connectBoundMs, adminConsole: true });
 }
 
-/** What keeps it from being paused; null = nothing. Changes nothing there. */
+/** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
 export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
   const place = `PgBouncer ${placeOf(conninfo)}`;
   let client: pg.Client | null = null;
@@ -204,7 +210,10 @@ function consoleText(error: unknown): string {
     : text;
 }
 
-/** There is no such setting: an admin is told so, whoever may only look is refused before. */
+/**
+ * Tests for admin rights by setting a parameter that does not exist. Only a user without those rights gets
+ * the "admin access" error.
+ */
 async function mayCommand(client: pg.Client): Promise<boolean> {
   try {
     await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandBoundMs);
@@ -214,7 +223,7 @@ async function mayCommand(client: pg.Client): Promise<boolean> {
   return true;
 }
 
-/** Before 1.19 nothing but a PAUSE tells. */
+/** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
 async function isPaused(client: pg.Client): Promise<boolean> {
   try {
     const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandBoundMs);

@@ -1,4 +1,7 @@
-/** Questions asked on fresh connections: what a peer sees, and whether the own server still takes new sessions. */
+/**
+ * Probes on new connections: whether a peer reaches a server, and whether the local server still accepts
+ * sessions.
+ */
 
 import type pg from 'pg';
 import type { Emit, Probe } from '../ports.js';
@@ -21,7 +24,7 @@ export class PostgresProbe implements Probe {
     );
   }
 
-  /** Any answer that speaks the protocol is a living server; "too many clients" too. */
+  /** Any answer in PostgreSQL's protocol means that the server is alive, even "too many clients". */
   probeOwn(deadlineMs: number): void {
     openClient(this.#ownConninfo, { applicationName: 'pgkeeper probe', connectTimeoutMs: deadlineMs }).then(
       (client) => {

@@ -1,4 +1,7 @@
-/** What a worker asks a server beside the regular look: an operator's word, the wish for synchronous standbys, WAL that a standby needs. */
+/**
+ * A worker's queries besides the regular poll: the failover request, the desired synchronous_standby_names,
+ * and whether the WAL that a standby needs still exists.
+ */
 
 import { formatLsn, type Lsn } from '../core/formats/lsn.js';
 import type { Answer } from '../core/model/events.js';
@@ -8,7 +11,10 @@ import type { SessionContext } from './session-context.js';
 
 export const isFailoverRequest = isOperatorsLock(operatorLockClass, 'pgkeeper.failover_here(boolean)');
 
-/** An operator's session holds this lock as long as it wants to be heeded (pgkeeper.failover on a standby, `pgkeeper failover`). */
+/**
+ * An operator's session holds this lock for as long as its failover request stands (pgkeeper.failover on a
+ * standby, or `pgkeeper failover`).
+ */
 export async function readFailoverRequest(session: SessionContext): Promise<Answer> {
   const { rows } = await session.client.query<{ word: number | null }>(
     `select max(l.objid::bigint)::int as word from pg_locks l where ${isFailoverRequest}`,
@@ -18,8 +24,8 @@ export async function readFailoverRequest(session: SessionContext): Promise<Answ
 }
 
 /**
- * A standby asks for the whole segment in which it needs the next byte. Whatever timeline the file is of: where histories part, the
- * newer one has a copy.
+ * A standby requests the whole segment that contains its next byte. A file of any timeline counts, because a
+ * new timeline starts with a copy of the segment in which it forked.
  */
 export async function findWal(session: SessionContext, from: Lsn): Promise<Answer> {
   const { rows } = await session.client.query<{ there: boolean }>(
@@ -31,8 +37,9 @@ export async function findWal(session: SessionContext, from: Lsn): Promise<Answe
 }
 
 /**
- * The user's files apart from postgresql.auto.conf, where the keeper's own override lives. Where none of their lines is applied they have a
- * mistake (a syntax error, at which the view ends, or an unknown parameter), and the server goes on by what it has read before.
+ * Reads the desired configuration from the operator's files. postgresql.auto.conf is skipped, because it has
+ * the worker's override. If no line of the files is applied, they have an error: an unknown parameter, or a
+ * syntax error, at which the view ends. The server then keeps the values that it read before.
  */
 export async function readWish(session: SessionContext): Promise<Answer> {
   const { rows } = await session.client.query<{ file: string | null; readable: boolean; effective: string }>(`

@@ -1,6 +1,7 @@
 /**
- * Writing the registry: always on the session that holds the master's own vote, always with synchronous_commit = local
- * (a wait for standbys has no timeout), the row locked first and then read. Events are told by commands, too.
+ * Writes the registry and the events. A registry write always uses the session that holds the master's own
+ * vote. It uses synchronous_commit = local, because a wait for standbys has no timeout. It locks the cluster
+ * state before it reads it. Commands write events too.
  */
 import {
   Kysely,
@@ -20,7 +21,7 @@ import { type RegistryJson, registryOf } from './observation.js';
 import { CommandError, lockTimeout, type SessionContext } from './session-context.js';
 import type { Database } from './tables.js';
 
-/** Kysely on the one session: every query goes where the vote is. */
+/** A Kysely instance that sends every query on this one session, which holds the vote. */
 function databaseOf(session: Pick<SessionContext, 'client'>): Kysely<Database> {
   // Forwarded, not inherited: pg.Client keeps its query queue in itself.
   const client = {
@@ -31,22 +32,25 @@ function databaseOf(session: Pick<SessionContext, 'client'>): Kysely<Database> {
   return new Kysely<Database>({ dialect }).withSchema('pgkeeper');
 }
 
-/** `row` as it is when it is locked. Returns what became of it, where the last statement tells. */
+/** `row` is the locked cluster state. Returns the new cluster state, if the last statement yields it. */
 type Change = (trx: Transaction<Database>, row: RegistryJson) => Promise<RegistryJson | undefined>;
 
 function isLockTimeout(error: unknown): boolean {
   return (error as { readonly code?: unknown } | null)?.code === lockTimeout;
 }
 
-/** Of pg_stat_activity a: may have the row locked. Who only reads the tables is in nobody's way. */
+/**
+ * A condition on pg_stat_activity `a`: this session may have locked the cluster state. Readers are excluded.
+ */
 const holdsRegistry = `a.pid <> pg_backend_pid() and exists (select from pg_locks l where l.pid = a.pid and l.granted
   and l.locktype = 'relation' and l.mode <> 'AccessShareLock'
   and l.relation in ('pgkeeper.cluster_state'::regclass, 'pgkeeper.node_info'::regclass))`;
 
 /**
- * What cannot wait: an open transaction of somebody's psql that holds the row is ended when it idles, since the cluster
- * must not stand still for it. That of a superuser ends by itself (functions/give_way.sql). A second lock timeout is an error like any
- * other, and says whom it waited for.
+ * A write that cannot wait. After a lock timeout it terminates the sessions that hold the registry and are
+ * idle in a transaction, and tries again. The cluster must not stall for a forgotten psql. A superuser's
+ * transaction ends by itself (functions/give_way.sql). A second lock timeout is thrown, with the lock holders
+ * in its message.
  */
 export async function written(session: SessionContext, change: Change): Promise<Answer> {
   try {
@@ -71,7 +75,7 @@ async function holdersOf({ client }: SessionContext): Promise<string> {
   return `; the registry is locked by ${rows[0]?.holders ?? 'nobody any more'}`;
 }
 
-/** What can wait: when somebody holds the row, it is asked for again later. */
+/** A write that can wait. Answers `busy` if the cluster state is locked, and the core retries later. */
 export async function writtenOrBusy(session: SessionContext, change: Change): Promise<Answer> {
   try {
     return await writtenOnce(session, change);
@@ -132,7 +136,10 @@ export function syncColumns(sync: SyncRow) {
 
 export const nextVersion = sql<string>`version + 1`;
 
-/** `canWait`: the set in force is as good, so a row that stays locked costs no session. */
+/**
+ * `canWait` means that the current synchronous set is good enough. A lock timeout then answers `busy` instead
+ * of ending the session.
+ */
 export async function writeSync(session: SessionContext, sync: SyncRow, canWait: boolean): Promise<Answer> {
   try {
     return await written(session, async (trx) => {
@@ -160,14 +167,14 @@ export function writeVoters(session: SessionContext, voters: readonly Voter[]): 
   });
 }
 
-/** Only rows that differ are touched, so that an unchanged verdict is no registry change. */
+/** Updates only the rows that differ, so that unchanged flags do not count as a registry change. */
 export function writeFlags(
   session: SessionContext,
   nextMaster: string | null,
   syncNames: readonly string[],
 ): Promise<Answer> {
   return writtenOrBusy(session, async (trx) => {
-    const next = nextMaster ?? ''; // nobody's name
+    const next = nextMaster ?? ''; // matches no node
     await trx
       .updateTable('node_info')
       .set({ is_nextmaster: false })
@@ -183,12 +190,15 @@ export function writeFlags(
   });
 }
 
-/** A decision may have waited long for a master that takes writes. By the present offset of the clocks: a clock that was set meanwhile is right now. */
+/**
+ * Converts a record's monotonic time to wall time. The record may have waited long for a writable master. The
+ * current offset between the clocks is used, in case the wall clock was corrected meanwhile.
+ */
 function wallTimeOf(record: ReasonRecord): Date {
   return new Date(Date.now() - (performance.now() - record.at));
 }
 
-/** Decisions and the last known state of a worker, written on the master for everybody to read. */
+/** Writes a worker's events and its current state on the master, where everybody can read them. */
 export async function report(
   session: SessionContext,
   events: readonly ReasonRecord[],
@@ -203,7 +213,7 @@ export async function report(
     }
     return { kind: 'done' };
   } catch (error) {
-    // A full disk, a missing right: the session holds a vote, and events can wait.
+    // A full disk or a missing privilege must not end a session that holds a vote. Events can wait.
     if (isRefusal(error)) return { kind: 'busy' };
     throw error;
   }
@@ -214,7 +224,10 @@ function isUnstorable(error: unknown): boolean {
   return isRefusal(error) && String((error as { readonly code: string }).code).startsWith('22');
 }
 
-/** What programs of the operator print may be in any encoding, and must not keep back the events after it. */
+/**
+ * Replaces all but plain ASCII. The output of an operator's program may be in any encoding, and must not
+ * block later events.
+ */
 function inPlainText(record: ReasonRecord): ReasonRecord {
   const details = Object.entries(record.details).map(([name, value]) => [
     name,
@@ -223,13 +236,19 @@ function inPlainText(record: ReasonRecord): ReasonRecord {
   return { ...record, details: Object.fromEntries(details) };
 }
 
-/** The server said no and goes on: the classes of SQLSTATE for lost connections and ended sessions are left out. */
+/**
+ * The server rejected the statement, but the session is alive. Excludes the SQLSTATEs of lost connections and
+ * terminated sessions.
+ */
 function isRefusal(error: unknown): boolean {
   const code = (error as { readonly code?: unknown } | null)?.code;
   return typeof code === 'string' && /^(?!08|57P)[0-9A-Z]{5}$/.test(code);
 }
 
-/** With one of these a worker came to its state anew, though no other could be written in between: the master was out of its reach. */
+/**
+ * These events reset node_state.since even if the state is the same. The worker was in another state in
+ * between, but could not reach the master to write that.
+ */
 const enteredAnew: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'worker-started',
   'standby-connected',
@@ -264,7 +283,7 @@ async function reportOnce(
     .execute();
 }
 
-/** Of a command that did by hand what a worker does else. `client`: on the master. */
+/** Writes the events of a command that did a worker's job by hand. `client` is connected to the master. */
 export async function tell(
   client: SessionContext['client'],
   node: string,

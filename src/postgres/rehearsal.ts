@@ -1,6 +1,6 @@
 /**
- * The first write of an epoch comes in a failover, and V8 compiles what runs for the first time: that took longer than the write. So a
- * worker runs it once before, on a session that leads nowhere.
+ * Warms up writeEpoch. Its first real call comes during a failover, and V8 takes longer to compile it than
+ * the write takes. So a worker runs it once in advance, on a fake session.
  */
 import type { Registry } from '../core/model/types.js';
 import type { SessionContext } from './session-context.js';
@@ -21,7 +21,7 @@ const basis: Registry = {
   nodes: [],
 };
 
-/** What the statements of writeEpoch are answered, all of it in one row. */
+/** One row that answers every statement of writeEpoch. */
 const answer = {
   recovering: false,
   epoch: '1',

@@ -1,23 +1,23 @@
 /**
- * Which version of the registry is installed, by which way, and whether this program can work with it.
- * Reads only; installing and upgrading is migrations.ts or CREATE/ALTER EXTENSION.
+ * Finds out which version of the registry is installed, how it was installed, and whether this program can
+ * use it. It only reads. migrations.ts or CREATE/ALTER EXTENSION installs and upgrades.
  */
 
-/** All that is needed of a connection: one statement without parameters, rows back. */
+/** Runs one statement without parameters, and returns its rows. */
 export type RunQuery = (sql: string) => Promise<readonly Readonly<Record<string, unknown>>[]>;
 
 export type InstalledSchema =
   | { readonly kind: 'missing' }
   | { readonly kind: 'extension'; readonly version: string }
   | { readonly kind: 'migration'; readonly version: string }
-  /** A schema of that name which is not ours, or ours half removed. */
+  /** A schema named pgkeeper that is not ours, or that is partly removed. */
   | { readonly kind: 'foreign'; readonly detail: string };
 
 export type SchemaVerdict =
   | { readonly kind: 'usable'; readonly version: string }
   /**
-   * Another release. What every release has, a worker finds in it: the registry row, the nodes, the votes. So it keeps its cluster, and
-   * what the objects lack is refused where it is asked for.
+   * The objects are of another release. Every release has the cluster state, the nodes and the votes, so the
+   * worker keeps managing its cluster. A feature that the objects lack is refused when it is requested.
    */
   | { readonly kind: 'differs'; readonly version: string; readonly reason: string; readonly mend: string }
   /** `mend` is what the operator should do. */
@@ -44,7 +44,10 @@ export async function installedSchema(query: RunQuery): Promise<InstalledSchema>
   return { kind: 'migration', version: String(installed?.['version']) };
 }
 
-/** Objects and program fit when major and minor are equal: a patch release never changes an object's shape. */
+/**
+ * Objects and program match if their major and minor versions do. A patch release never changes an object's
+ * shape.
+ */
 export function judgeSchema(installed: InstalledSchema, programVersion: string): SchemaVerdict {
   switch (installed.kind) {
     case 'missing':

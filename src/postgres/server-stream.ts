@@ -23,7 +23,7 @@ export interface StreamPlan {
   readonly keywords: Keywords;
   readonly target: Target;
   readonly encryption: Encryption;
-  /** Until the other host has accepted the connection; null = the client's own timeout covers that. */
+  /** How long the other host may take to accept the connection. Null leaves that to the client's timeout. */
   readonly acceptTimeoutMs: number | null;
 }
 

@@ -1,4 +1,4 @@
-/** What every command on a kept session knows of it, and the error that says how a session ended. */
+/** The state that the commands on a voter's session share, and the error by which they end that session. */
 import type pg from 'pg';
 import type { WitnessKey } from '../core/model/effects.js';
 import type { LinkFailure, Observation, Registry } from '../core/model/types.js';
@@ -21,19 +21,19 @@ export interface SessionContext {
   readonly client: pg.Client;
   readonly conninfo: string;
   readonly ownName: string;
-  /** The cluster for which that server is a witness; null = a node. */
+  /** The cluster for which the server is a witness. Null on a node. */
   readonly witness: WitnessKey | null;
-  /** Null on every server but the own one. */
+  /** Null on every server except the local one. */
   readonly endsWithinRecord: ((look: Observation) => boolean) | null;
   readonly leaseTtlMs: () => number;
   readonly applicationName: () => string;
-  /** pgkeeper.cluster_state (of a witness: its table) was there at the last look. */
+  /** pgkeeper.cluster_state, or a witness's table, existed at the last poll. */
   schemaKnown: boolean;
-  /** Of that server, over all sessions there: the row that was read last. */
+  /** The cluster state that was last read from this server. It outlives the session. */
   readonly memory: { registry: Registry | null };
   backendPid: number | null;
-  /** Whom it has the lock of a notice to. */
+  /** The node to which this session has given notice. */
   noticeTo: string | null;
-  /** Seen out of recovery: that is for good, as long as the session lasts. */
+  /** The server was seen out of recovery. That cannot change while the session lasts. */
   isWritable: boolean;
 }

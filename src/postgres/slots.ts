@@ -1,6 +1,7 @@
 /**
- * The keeper's replication slots on the own server: looked at, and put right by what core/slot-plan.ts says. Part of the upkeep, so
- * nothing here may hold anything else up: short statements with a deadline, and a failure is only told.
+ * Polls pgkeeper's replication slots on the local server, and applies the plan of
+ * core/replication/slot-plan.ts. This is part of the upkeep and must not delay anything else. So every
+ * statement is short and has a deadline, and failures are only reported.
  */
 import type pg from 'pg';
 import { formatLsn, parseLsn } from '../core/formats/lsn.js';
@@ -21,7 +22,7 @@ import { lostSlot } from './observation.js';
 
 export interface SlotReport {
   readonly done: readonly SlotAction[];
-  /** In words. */
+  /** Messages for the log. */
   readonly failures: readonly string[];
 }
 
@@ -59,8 +60,8 @@ interface NodeRow {
 }
 
 /**
- * `client`: the upkeep's session on the own server, `toMaster`: a standby's, on the master. Throws when the own server cannot be
- * looked at; then nothing was changed.
+ * `client` is the upkeep's session on the local server. `toMaster` is a standby's session on the master.
+ * Throws if the local server cannot be polled, and has then changed nothing.
  */
 export async function reconcileSlots(
   client: pg.Client,
@@ -93,10 +94,10 @@ export async function reconcileSlots(
       if (await perform(client, action, row, deadlineMs)) done.push(action);
     } catch (error) {
       const { code } = error as { readonly code?: string };
-      // Somebody has begun to stream by it since the look.
+      // A standby has started to use the slot since the poll.
       if (code === '55006') continue;
       failures.push(`${describeAction(action)} failed: ${messageOf(error)}`);
-      // No answer of the server: the session is of no use any more.
+      // The server did not answer, so the session is unusable.
       if (code === undefined) break;
     }
   }
@@ -145,7 +146,7 @@ function slotsOf(session: KeptSession, conninfo: string, deadlineMs: number): Pr
   return session.run(conninfo, deadlineMs, async (client) => slotPollOf(await pollRow(client, deadlineMs)));
 }
 
-/** False where things have changed since the look, so that it was left undone. */
+/** Returns false if the action was skipped, because the server has changed since the poll. */
 async function perform(
   client: pg.Client,
   action: SlotAction,
@@ -178,7 +179,9 @@ async function perform(
   }
 }
 
-/** An election may have pointed the server elsewhere since the look, and chosen a slot or none for that. */
+/**
+ * Does nothing if an election has re-pointed the server since the poll. That election has chosen the slot.
+ */
 async function streamBy(
   client: pg.Client,
   slot: string,
@@ -190,7 +193,7 @@ async function streamBy(
   const values = [seen.in_recovery, seen.follows, seen.streams_by];
   const [now] = (await queryWithDeadline(client, same, values, deadlineMs)).rows as { same: boolean }[];
   if (now?.same !== true) return false;
-  // ALTER SYSTEM takes no part in a transaction, so it is a statement of its own.
+  // ALTER SYSTEM cannot run in a transaction block, so it is a separate statement.
   await queryWithDeadline(
     client,
     `alter system set primary_slot_name = ${client.escapeLiteral(slot)}`,

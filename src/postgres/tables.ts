@@ -1,6 +1,6 @@
 /**
- * The tables and views of the schema `pgkeeper` as kysely sees them, one interface an object, columns as in extension/sql.
- * Types only. Selected bigints are strings, as pg delivers them; names carry no schema: use `withSchema('pgkeeper')`.
+ * Kysely's types for the tables and views of the schema `pgkeeper`, with the columns of extension/sql. pg
+ * returns bigints as strings. The names have no schema, so use `withSchema('pgkeeper')`.
  */
 import type { ColumnType, Generated } from 'kysely';
 import type { OpenRequest, Promotion, WitnessIdentity } from '../core/model/types.js';
@@ -11,10 +11,10 @@ type BigintColumn = ColumnType<string, string | number | bigint | undefined, str
 /** timestamptz with a default. */
 type TimeColumn = ColumnType<Date, Date | string | undefined, Date | string>;
 
-/** jsonb: pg parses what it reads; arrays must be written as text, or pg makes PostgreSQL arrays of them. */
+/** jsonb. pg parses it on reading. Write it as text, or pg turns an array into a PostgreSQL array. */
 type JsonColumn<Read> = ColumnType<Read, string | undefined, string>;
 
-/** interval, as pg delivers it; what is 0 may be missing. */
+/** interval, as pg returns it. Fields that are 0 may be missing. */
 export interface Interval {
   readonly days?: number;
   readonly hours?: number;
@@ -33,9 +33,9 @@ export interface VoterElement {
   /** Database in which this voter's advisory lock lives. */
   readonly database: string;
   readonly seqno: number;
-  /** Of a witness only. */
+  /** Only a witness has this. */
   readonly identity?: WitnessIdentity;
-  /** Of a node, where planned. */
+  /** Only a node has this and the following fields, and only if an operator has set them. */
   readonly maintenance?: boolean;
   readonly priority?: number;
   readonly pause?: 'on' | 'ending';
@@ -64,7 +64,7 @@ export interface WitnessInfoTable {
   readonly address: string;
 }
 
-/** One row. Triggers raise `version` (once a transaction), keep `nodes` and notify. */
+/** One row. Triggers increment `version` once per transaction, maintain `nodes` and send a notification. */
 export interface ClusterStateTable {
   readonly only_row: Generated<boolean>;
   readonly epoch: BigintColumn;

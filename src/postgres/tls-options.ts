@@ -1,4 +1,4 @@
-/** libpq's ssl* keywords and its files in ~/.postgresql -> the options of Node's TLS client. */
+/** Converts libpq's ssl* keywords and its files in ~/.postgresql to the options of Node's TLS client. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -17,7 +17,7 @@ import type { Keywords } from './connection-parameters.js';
 import { ConnectionError } from './failure.js';
 import { inHome } from './service-file.js';
 
-/** The files are read for each connection, so that a renewed certificate counts. Only parsing is saved. */
+/** The files are read for each connection, so that a renewed certificate is used. Only parsing is cached. */
 const contextOf = remembering((json) => createSecureContext(JSON.parse(json) as SecureContextOptions));
 
 /** Throws a ConnectionError of kind `local` that names the file at fault. */

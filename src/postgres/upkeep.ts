@@ -1,6 +1,7 @@
 /**
- * What a worker looks after on its own server besides deciding: has the server reloaded its files, which objects are installed,
- * are there events too old to keep? On a session of its own, so that no vote ever waits for it. Failures change nothing.
+ * A worker's housekeeping on the local server. It detects configuration reloads, reads the version of the
+ * installed objects, and deletes old events. It has its own session, so that no vote waits for it. A failure
+ * has no effect.
  */
 import type pg from 'pg';
 import { queryWithDeadline } from './connect.js';
@@ -17,15 +18,15 @@ export interface Upkeep {
 /** Few enough to be deleted within milliseconds, whatever the disk does. */
 export const eventBatch = 500;
 
-/** Only the first rows are looked at: where nothing is old this costs the same however many there are. */
+/** Reads only the first rows, so the cost does not grow with the size of the table. */
 const deleteSql = `delete from pgkeeper.events e using (
     select f.id, f.at from (select id, at from pgkeeper.events order by id limit ${eventBatch}) f
     where f.at < clock_timestamp() - $1::double precision * interval '1 millisecond' offset 0) old
   where e.id = old.id`;
 
 /**
- * `retentionMs`: events that are older are deleted, a batch at most; null = nothing is deleted. `name`: what the session is called from
- * now on.
+ * Deletes at most one batch of events older than `retentionMs`, or none if that is null. `name` becomes the
+ * session's application_name.
  */
 export async function lookAfter(
   client: pg.Client,
@@ -45,7 +46,7 @@ export async function lookAfter(
   };
 }
 
-/** Never waits: neither for standbys nor for somebody's lock. */
+/** Does not wait for standbys, and waits at most 100 ms for a lock. */
 async function deleteOld(client: pg.Client, retentionMs: number, deadlineMs: number): Promise<number> {
   const limits = `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${deadlineMs}`;
   await queryWithDeadline(client, limits, [], deadlineMs);

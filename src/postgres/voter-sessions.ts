@@ -1,6 +1,6 @@
 /**
- * The kept session to each voter. A session that meets any error is ended: a vote must never survive in a session
- * whose state is unknown. What the commands do on the server is commands.ts.
+ * Keeps one session on each voter. Any error ends the session, because a vote must never survive in a session
+ * whose state is unknown. commands.ts runs the commands.
  */
 import type pg from 'pg';
 import { withKeywords } from '../core/formats/conninfo.js';
@@ -18,13 +18,13 @@ import { witnessSessionPrefix } from './witness.js';
 
 export interface SessionOptions {
   readonly nodeName: string;
-  /** How this worker reaches its own server. */
+  /** How this worker reaches the local server. */
   readonly ownConninfo: string;
   readonly leaseTtlMs: () => number;
   readonly connectTimeoutMs: () => number;
-  /** And a server that took the connection, until it is ready for queries. */
+  /** How long a server that accepted the connection may take to get ready for queries. */
   readonly startupTimeoutMs: () => number;
-  /** Of the own server: is the beginning of a record all that is left to replay? */
+  /** Whether an incomplete WAL record is all that the local server has left to replay. */
   readonly endsWithinRecord: (look: Observation) => boolean;
 }
 
@@ -37,24 +37,27 @@ interface Session {
 }
 
 /**
- * ALTER SYSTEM with a primary_conninfo may carry a password, and log_statement = ddl would write it to the log. Only a
- * superuser may say so here; for other roles `check` tells of ALTER ROLE ... SET.
+ * ALTER SYSTEM SET primary_conninfo may carry a password, which log_statement = ddl would log. This statement
+ * turns logging off for a superuser only. For other roles, `check` recommends ALTER ROLE ... SET.
  */
 const unloggedSql = `select set_config('log_statement', 'none', false) from pg_roles where rolname = current_user and rolsuper;`;
 
 /**
- * A write that meets a lock tries twice and ends who idles on it in between (registry.ts). All of that has to fit into the command's
- * deadline, or the session is lost and the vote with it. That is lease_ttl / 2, 3 s at most (core/links/turn.ts): a third of it for each try,
- * and one for the rest.
+ * A blocked write tries twice, and terminates idle lock holders in between (registry.ts). All of that must
+ * fit into the command's deadline, or the session and its vote are lost. The deadline is lease_ttl / 2, and
+ * at most 3 s (core/links/turn.ts). Each try gets a third of it, which leaves a third for the rest.
  */
 export function lockTimeoutMs(leaseTtlMs: number): number {
   return Math.floor(Math.min(3000, leaseTtlMs / 2) / 3);
 }
 
 /**
- * What every session sets: no surprise may end it before its lease does, nothing may hang in it (protocol 1.2). Where a
- * voter's clock is set back idle_session_timeout does not come (PostgreSQL waits by the wall clock): then few keepalives
- * end the session of a holder that is gone. None are sent while an answer is unacknowledged: there tcp_user_timeout does, after the same time.
+ * The settings of every voter session. Nothing may end the session before its lease ends, and no statement
+ * may hang in it.
+ *
+ * idle_session_timeout uses the wall clock, so it fires late if the voter's clock is set back. TCP keepalives
+ * then end the session of a vote holder that is gone. No keepalives are sent while data is unacknowledged, so
+ * tcp_user_timeout covers that case after the same time.
  */
 function sessionSettingsSql(leaseTtlMs: number): string {
   const keepaliveSeconds = Math.ceil((2 * leaseTtlMs) / 1000) + 1;
@@ -136,7 +139,9 @@ export class PostgresVoterSessions implements VoterSessions {
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
   }
 
-  /** 'pgk STATE NAME', cut by the server to 63 bytes: how other servers show this worker's state. */
+  /**
+   * 'pgk STATE NAME', which shows this worker's state on other servers. The server truncates it to 63 bytes.
+   */
   #applicationName(witness: WitnessKey | null): string {
     if (witness !== null) return `${witnessSessionPrefix(witness)}${this.#options.nodeName}`;
     return `pgk ${this.#state} ${this.#options.nodeName}`;
@@ -193,7 +198,7 @@ export class PostgresVoterSessions implements VoterSessions {
 }
 
 async function runHeeding(session: SessionContext, command: Command, deadlineMs: number, heed: Heed) {
-  // The look for notices is all that a renewal takes.
+  // The check for notices also renews the vote, so a renewal needs no other statement.
   const isPollAlone = command.kind === 'renew' && heed !== 'no';
   const answer: Answer = isPollAlone ? { kind: 'renewed' } : await runCommand(session, command, deadlineMs);
   if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return { answer };

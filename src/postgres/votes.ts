@@ -1,4 +1,4 @@
-/** The vote of a server on the session that may hold it: taken, renewed, given back, and is it still the same backend? */
+/** Takes, renews and releases a server's vote, and checks that the session still has the same backend. */
 import { createHash } from 'node:crypto';
 import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
@@ -7,7 +7,7 @@ import { fileSettingNameSql } from './file-settings.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { witnessSessionPrefix } from './witness.js';
 
-/** A transaction pooler in between would show another backend: such a session cannot hold a vote. */
+/** Behind a transaction pooler the backend changes, and such a session cannot hold a vote. */
 export function checkPid(session: SessionContext, pid: number): void {
   session.backendPid ??= pid;
   if (session.backendPid !== pid)
@@ -21,8 +21,8 @@ export async function renew(session: SessionContext): Promise<Answer> {
 }
 
 /**
- * The key is the cluster's system identifier, which is the server's own on a node and another one on a witness; the lock's
- * holders are counted over all databases. Workers of other clusters on a witness do not count.
+ * The lock's key is the cluster's system identifier. On a witness that differs from the server's own. Holders
+ * of the lock are counted over all databases. Workers of other clusters on a witness do not count.
  */
 export async function tryVote(session: SessionContext, nodes: readonly string[]): Promise<Answer> {
   const { client, witness } = session;
@@ -35,7 +35,7 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
     select got, case when got then set_config('idle_session_timeout', $2, false) end from vote`,
     [key, String(ttlMs)],
   );
-  // The usual answer of an election, some hundred times a second: nothing to look at, and nothing to give back.
+  // The usual result during an election, some hundred times a second. There is nothing to check or release.
   if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
   const own = wordKeys(session, 'resigned', session.ownName);
   const values = [key, `^${prefix}(.*)$`, session.applicationName(), ...own];
@@ -48,7 +48,7 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
   if (!granted) await release(session, { resigns: hasResigned, noticeTo: session.noticeTo });
   else {
     if (hasResigned) await client.query(takeBackSql, own);
-    // The vote stands in its place: nobody else is renewed here meanwhile.
+    // The vote replaces the notice: no other worker can renew here while this one holds the vote.
     if (session.noticeTo !== null)
       await client.query(takeBackSql, wordKeys(session, 'notice', session.noticeTo));
     session.noticeTo = null;
@@ -60,8 +60,9 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
 }
 
 /**
- * The two keys of the shared lock that is a node's resignation (core/resignation.ts), or a notice to it (notice.ts there): 62 bits of a hash of
- * its name, and on a witness of its cluster. application_name would not do, it has no room for every name.
+ * The two keys of the shared lock for a node's resignation (core/resignation.ts), or for a notice to that
+ * node (core/lease/notice.ts). They are 62 bits of a hash of the node's name and, on a witness, of its
+ * cluster. application_name cannot carry this, because it is too short for some names.
  */
 export function wordKeys(
   { witness }: SessionContext,
@@ -80,13 +81,17 @@ interface Facts {
   readonly holders: number;
   readonly age: string;
   /**
-   * Pids of earlier sessions that ended on this worker's side alone. They may have its resignation, or get it by a late statement (I21): so it
-   * ends them, and has the vote only when they are gone.
+   * The pids of this worker's earlier sessions that the server still considers open. They may hold its
+   * resignation, or take it by a delayed statement (I21). So the worker terminates them, and accepts the vote
+   * only when they are gone.
    */
   readonly left: readonly number[];
-  /** This very session has it. */
+  /** This session holds the worker's resignation. */
   readonly resigned: boolean;
-  /** The keys of what may be resignations. Anybody can take any advisory lock: only those of the workers' role count. */
+  /**
+   * The keys of locks that may be resignations. Any role can take any advisory lock, so only locks of the
+   * workers' role count.
+   */
   readonly words: readonly string[];
 }
 
@@ -104,9 +109,10 @@ const factsSql = `with ${activitySql},
     array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as words`;
 
 /**
- * Whoever has the vote judges by primary_conninfo, and writes over it: there stands who fought for it and was asked to promote. What
- * another one wrote shows only when the postmaster has reloaded, which a dead worker does not wait for. So there is no vote before that.
- * (Of files with a mistake in them a reload takes nothing over: then what is in force stays.)
+ * Whether the primary_conninfo in the files is in effect. No vote is granted until it is. The holder of the
+ * vote reads and overwrites that setting, which records the last candidate and any request to promote. A
+ * previous holder's write shows only after the postmaster has reloaded, and that worker may have died before
+ * the reload. If the files have an error, a reload applies nothing, so the value in effect counts.
  */
 async function isInForce({ client }: SessionContext): Promise<boolean> {
   const stored = await client
@@ -120,7 +126,7 @@ async function isInForce({ client }: SessionContext): Promise<boolean> {
       throw error;
     });
   if (stored?.rows[0]?.differs !== true) return true;
-  // On the command line of the server it beats every file, and no reload changes it.
+  // A value on the server's command line overrides every file, and no reload changes it.
   const { rows } = await client.query<{ source: string }>(
     `select source, pg_reload_conf() from pg_settings where name = 'primary_conninfo'`,
   );
@@ -128,8 +134,8 @@ async function isInForce({ client }: SessionContext): Promise<boolean> {
 }
 
 /**
- * From left to right. A lock of the transaction outlasts the unlocking of all: whoever gets the vote finds the resignation, and a notice that stands
- * has no gap. Keys that are null lock nothing.
+ * The order of the calls matters. Transaction-level locks survive pg_advisory_unlock_all(). So the next
+ * holder of the vote finds the resignation, and an existing notice has no gap. Null keys lock nothing.
  */
 const releaseSql = `select pg_try_advisory_xact_lock_shared($1::int, $2::int), pg_try_advisory_xact_lock_shared($3::int, $4::int) as bridged,
   pg_advisory_unlock_all(), pg_try_advisory_lock_shared($1::int, $2::int), pg_try_advisory_lock_shared($3::int, $4::int) as noticed,
@@ -150,7 +156,7 @@ export async function release(
     ])
   ).rows;
   session.noticeTo = words?.bridged === true ? noticeTo : null;
-  // Whoever had that lock for a moment may have been renewed in between.
+  // Withdraw a notice that had a gap, because the other worker may have renewed its vote in that gap.
   if (session.noticeTo === null && words?.noticed === true) await client.query(takeBackSql, notice);
   const { rows } = await client.query<{ left: number }>(
     `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,

@@ -1,4 +1,4 @@
-/** Waiting on a server's session for something that is to come about there within milliseconds. */
+/** Waits on a server's session for a condition that is expected within milliseconds. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn } from '../core/formats/lsn.js';
 import type { Awaited } from '../core/model/effects.js';
@@ -7,7 +7,7 @@ import type { SessionContext } from './session-context.js';
 const longestWaitMs = 100;
 const waitStepMs = 2;
 
-/** Asks a cheap question until the answer is yes, or the wait is over; the look that follows tells which. */
+/** Repeats a cheap query until it returns true or the time is up. The poll that follows shows which. */
 export async function waitFor(session: SessionContext, wait: Awaited): Promise<void> {
   const until = performance.now() + longestWaitMs;
   const { text, values } = questionOf(wait);

@@ -1,7 +1,8 @@
 /**
- * A witness on the wire: any PostgreSQL server, nothing installed. Its lock has the key of the cluster it serves; its row is
- * kept in a schema of its own, made by the first worker that needs it, one row a cluster and token, only moving forward.
- * Rows of other tokens stay: a copy of this cluster with the same system identifier may keep its own there.
+ * The SQL for a witness, which is any PostgreSQL server with nothing installed. Its vote has the key of the
+ * cluster that it serves. The first worker that needs it creates the schema pgkeeper_witness. That holds one
+ * cluster state per cluster and token, which only moves forward. Rows of other tokens are kept, because they
+ * may belong to a copy of this cluster with the same system identifier.
  */
 
 import { parseLsn } from '../core/formats/lsn.js';
@@ -12,8 +13,8 @@ import { CommandError, type SessionContext } from './session-context.js';
 import { isWorkerSql } from './worker-role.js';
 
 /**
- * How workers of one cluster know each other's sessions on a server that many clusters may use. A name that fills the 63
- * bytes of application_name may be cut, and is never read as a name.
+ * The application_name prefix by which a cluster's workers recognise each other on a shared witness. A node
+ * name that fills the 63 bytes of application_name may be truncated, and is never taken for a whole name.
  */
 export function witnessSessionPrefix({ systemIdentifier }: WitnessKey): string {
   const hex = BigInt.asUintN(64, BigInt(systemIdentifier)).toString(16).padStart(16, '0');
@@ -85,18 +86,20 @@ export function witnessObservation(row: WitnessRow): Observation {
 
 export const witnessTableSql = `select to_regclass('pgkeeper_witness.kept') is not null as known`;
 
-/** Is the table there? CREATE ... IF NOT EXISTS would ask for the right to create even where nothing is to be made. */
+/**
+ * Whether the table exists. CREATE ... IF NOT EXISTS needs the CREATE privilege even if it creates nothing.
+ */
 export async function knowsWitnessTable(session: SessionContext): Promise<boolean> {
   const { rows } = await session.client.query<{ known: boolean }>(witnessTableSql);
   return rows[0]?.known === true;
 }
 
 export interface Neighbours {
-  /** Rows of other clusters that this role reads there. */
+  /** The number of other clusters whose rows this role can read on the witness. */
   readonly clusters: number;
-  /** Workers of this system identifier with a session there, and from how many addresses. */
+  /** The workers of this system identifier that are connected, each with its number of client addresses. */
   readonly workers: readonly { readonly name: string; readonly places: number }[];
-  /** What the server is called in a cluster of its own. Null = it is no node. */
+  /** The witness's node name in a cluster of its own. Null if it is not a node. */
   readonly ownName: string | null;
 }
 
@@ -122,7 +125,10 @@ create table if not exists pgkeeper_witness.kept (
 comment on schema pgkeeper_witness is 'Made by pgkeeper: this server is a witness of the clusters in the table kept.';
 comment on table pgkeeper_witness.kept is 'The newest registry row of each cluster this server is a witness of. May hold passwords of conninfos.';`;
 
-/** Row and ballot each keep the newer of what is there and what is given. Flushed when this returns. */
+/**
+ * Stores the cluster state and the ballot, each only if it is newer. A stored ballot that equals `leftOver`
+ * is replaced in any case. The write is flushed when this returns.
+ */
 export async function keepOnWitness(
   session: SessionContext,
   key: WitnessKey,

@@ -6,5 +6,8 @@
  */
 export const isWorkerSql = `(pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member'))`;
 
-/** Of pg_stat_activity a. Any role can choose a worker's application_name, so the role is tested too. */
+/**
+ * A condition on pg_stat_activity `a`. Any role can choose a worker's application_name, so the role is tested
+ * too.
+ */
 export const isWorkerSessionSql = `(a.application_name ~ '^pgkw? ' and ${isWorkerSql})`;

@@ -1,6 +1,7 @@
 /**
- * What other nodes and commands must know of a worker's settings, whatever place it has them from: its server knows nothing of flags,
- * the environment and --config. The worker shows them as the name of a session that it keeps on its own server, so they go with it.
+ * Publishes the settings of a worker that other nodes and commands need. The server cannot show values from
+ * flags, the environment or --config. So the worker puts them into the application_name of a session on the
+ * local server, where they disappear when the worker does.
  */
 import type { CoreSettings } from '../core/model/types.js';
 import { isWorkerSql } from './worker-role.js';
@@ -10,7 +11,9 @@ export type ShownSettings = Pick<
   'keepaliveTimeMs' | 'keepaliveCount' | 'leaseTtlMs' | 'priority' | 'quorum'
 >;
 
-/** At most 63 bytes count. Times of weeks do not fit, and then the server's own settings are gone by. */
+/**
+ * application_name holds 63 bytes. Durations of weeks do not fit, and readers then use the server's settings.
+ */
 export function nameThatShows(settings: ShownSettings): string {
   const { keepaliveTimeMs, keepaliveCount, leaseTtlMs, priority, quorum } = settings;
   return `pgkeeper T=${keepaliveTimeMs}x${keepaliveCount} lease=${leaseTtlMs} priority=${priority} ${quorum}`;
@@ -18,7 +21,7 @@ export function nameThatShows(settings: ShownSettings): string {
 
 const pattern = 'pgkeeper T=([0-9.]+)x([0-9]+) lease=([0-9.]+) priority=([0-9]+) (auto|strict)';
 
-/** The name of that session, null where there is none; the newest, since one that broke may linger. */
+/** Selects that application_name, or null. It takes the newest session, because a broken one may linger. */
 export const shownNameSql = `(select a.application_name from pg_stat_activity a
     where a.application_name ~ '^${pattern}$' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 

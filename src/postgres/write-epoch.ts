@@ -1,6 +1,7 @@
 /**
- * First act of an epoch, on the server that has just become master: who is master, R and k, and after a promotion the id of
- * the new timeline. What a witness alone knew of the registry is taken over first.
+ * The first write of an epoch, on the server that has just become master. It records the master, R and k, and
+ * after a promotion the id of the new timeline. It first adopts any newer cluster state that only a witness
+ * had.
  */
 import { sql, type Transaction } from 'kysely';
 import type { Command } from '../core/model/effects.js';
@@ -47,13 +48,14 @@ export function writeEpoch(
   });
 }
 
-/** One message; a record that was broken off is shorter than that as a rule. */
+/** The largest filler message. An incomplete WAL record is usually shorter. */
 const fillerBytes = 1_000_000;
 
 /**
- * A master that dies within a long record leaves its beginning on the standbys, and the new timeline branches off before it. Of a standby that
- * was cut off in the moment of the promotion this server goes on showing that it has flushed up to there (P39): commits below that position
- * would not wait. So what is written in this epoch begins beyond it.
+ * Writes filler WAL until the insert position is beyond every position of the old timeline. A master that
+ * dies within a long record leaves the start of it on the standbys, and the new timeline forks before that
+ * record. If a standby is cut off during the promotion, this server keeps showing its old, higher flush
+ * position (P39). Commits below that position would not wait for the standby.
  */
 async function passOldPositions(trx: Transaction<Database>): Promise<void> {
   for (;;) {
@@ -66,12 +68,12 @@ async function passOldPositions(trx: Transaction<Database>): Promise<void> {
   }
 }
 
-/** Only timelines a node may still come back with are kept. */
+/** Older promotions are dropped, because no node is expected to come back on their timelines. */
 const keptPromotions = 50;
 
 /**
- * A fresh id for the timeline this server writes, at the end of the list. Also for a master that asks to stay on a timeline
- * of which no row tells yet: its promotion was cut off before the row.
+ * Appends a new id for this server's timeline to the list of promotions. A master that claims also gets one
+ * if the cluster state does not list its timeline yet. That is the case after an unrecorded promotion.
  */
 async function promotionColumns(
   trx: Transaction<Database>,
@@ -89,8 +91,9 @@ async function promotionColumns(
 }
 
 /**
- * Where the newest row was established on witnesses, this server's own WAL may end before it: its nodes, witnesses and
- * voters come from that row. The trigger copies them into cluster_state.
+ * Adopts the nodes, witnesses and voters of `basis` if it is newer than the local cluster state. That happens
+ * if it was established on witnesses, and this server's WAL ends before it. A trigger copies the nodes and
+ * witnesses into cluster_state.
  */
 async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Registry): Promise<void> {
   const ours = registryOf(row);
@@ -138,7 +141,10 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
     .execute();
 }
 
-/** What was planned, too. (An open request is not: nobody waits for one that this server never had.) */
+/**
+ * Adopts maintenance, priorities and the pause. An open request is not adopted, because nobody waits for one
+ * that this server never had.
+ */
 async function takeOverPlan(trx: Transaction<Database>, nodes: readonly Voter[]): Promise<void> {
   await trx.deleteFrom('node_plan').execute();
   for (const { name, maintenance = false, priority = null } of nodes)
@@ -147,7 +153,7 @@ async function takeOverPlan(trx: Transaction<Database>, nodes: readonly Voter[])
   await trx.updateTable('cluster_plan').set({ pause }).where('pause', '<>', pause).execute();
 }
 
-/** Never empty: "not in ()" is no SQL. */
+/** Never empty, because "not in ()" is a syntax error. */
 function namesOf(voters: readonly Voter[]): readonly string[] {
   return ['', ...voters.map(({ name }) => name)];
 }

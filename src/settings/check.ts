@@ -1,6 +1,7 @@
 /**
- * Judges the collected settings: every value by itself, then the relations between them. All problems at once, each with
- * the value, where it came from and what would be accepted. Pure: no file and no server is looked at.
+ * Validates the collected settings: first each value, then the relations between them. It reports all
+ * problems at once, each with the value, its source and what would be accepted. It reads no file and no
+ * server.
  */
 import { conninfoProblem, parseConninfo } from '../core/formats/conninfo.js';
 import { holdNames } from '../core/model/types.js';
@@ -12,20 +13,20 @@ import { describeSource, type SettingEntry } from './sources.js';
 
 export interface Judged {
   readonly settings: Settings | null;
-  /** As given, with what was derived filled in. */
+  /** The given values, plus the derived ones. */
   readonly values: ReadonlyMap<SettingName, SettingEntry>;
   readonly problems: readonly string[];
 }
 
 /** Shorter heartbeats than this would be within the jitter of an ordinary machine. */
 const shortestKeepaliveMs = 50;
-/** The margin between two ideas of one lease is at least 20 ms, and a lease is renewed every third of it. */
+/** A lease has a safety margin of at least 20 ms, and is renewed three times in lease_ttl. */
 const shortestLeaseMs = 150;
 
-/** Of a PAUSE. Clients that wait for longer than query_wait_timeout (120 s) get errors from PgBouncer. */
+/** Bounds of pgbouncer_timeout. PgBouncer fails clients that wait longer than query_wait_timeout (120 s). */
 const shortestPauseMs = 100;
 const longestPauseMs = 60_000;
-/** 100 years: no timer counts it. */
+/** 100 years. No timer uses this value, so it may exceed the usual limit. */
 const longestRetentionMs = 36_500 * 86_400_000;
 
 class Reader {
@@ -40,7 +41,7 @@ class Reader {
     return this.#values.get(name)?.text ?? '';
   }
 
-  /** One problem of one value: what it is, where it stands, what is wrong. */
+  /** Records a problem with a setting, together with its value and its source. */
   refuse(name: SettingName, why: string): void {
     const entry = this.#values.get(name);
     const given = entry === undefined ? `pg_keeper.${name}` : `pg_keeper.${name} = '${entry.text}'`;
@@ -89,7 +90,7 @@ class Reader {
   }
 }
 
-/** What is wrong with a name of a node, for settings and commands alike; null = nothing. */
+/** Returns what is wrong with a node name, or null. Settings and commands both use it. */
 export function nodeNameProblem(name: string): string | null {
   if (name.trim() === '') return 'must not be empty';
   const bytes = Buffer.byteLength(name);
@@ -184,7 +185,7 @@ function defaultLeaseMs(failoverMs: number): number {
   return Math.floor((failoverMs * 2) / 3);
 }
 
-/** lease_ttl < T, or T would be a promise not kept: a cut-off master could still write when the next one begins. */
+/** lease_ttl must be less than T. Otherwise a cut-off master could still write when its successor starts. */
 function readLease(
   read: Reader,
   given: ReadonlyMap<SettingName, SettingEntry>,

@@ -1,6 +1,6 @@
 /**
- * Collects every setting from its places, the later ones winning: defaults, the file of --config, the server's own
- * files, the environment, flags. A server that is down is no obstacle where its data directory is known: its files are read.
+ * Collects the settings from all sources. Later ones win: defaults, the --config file, the server's files,
+ * the environment, flags. If the server is down and its data directory is known, its files are read directly.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -33,21 +33,26 @@ export interface LoadRequest {
   /** In the order given. */
   readonly flags: readonly SettingEntry[];
   readonly deadlineMs: number;
-  /** Of who is about to work on the data: what a killed copy or rewind has left behind comes to its end first. */
+  /**
+   * First cleans up after a killed copy or rewind. For callers that are about to work on the data directory.
+   */
   readonly finishesCopies?: boolean;
-  /** The server asked is that of the data directory, wherever the shell's PGHOST and PGPORT lead to. */
+  /** Connects to the server of the data directory, whatever PGHOST and PGPORT say. */
   readonly byDataDirectory?: boolean;
-  /** Counts where the server cannot be asked now, in so far as its files do not say otherwise. */
+  /**
+   * The server's earlier answer. It is used if the server cannot be queried now, unless its files override
+   * it.
+   */
   readonly heard?: Heard | null;
 }
 
-/** What a server said of itself. */
+/** The settings that a running server reported. */
 export interface Heard {
   readonly entries: readonly SettingEntry[];
   readonly dataDirectory: string | null;
 }
 
-/** Where the server's part came from. */
+/** Where the server's settings came from. */
 export type ServerPart =
   | { readonly kind: 'asked'; readonly heard: Heard }
   | { readonly kind: 'files'; readonly failure: Failure }
@@ -57,12 +62,12 @@ export interface LoadedSettings {
   /** null if there are problems. */
   readonly settings: Settings | null;
   readonly values: ReadonlyMap<SettingName, SettingEntry>;
-  /** Everything that is wrong, at once. */
+  /** All problems that were found. */
   readonly problems: readonly string[];
-  /** Worth saying, but no reason to stop. */
+  /** Warnings that are no reason to stop. */
   readonly notes: readonly string[];
   readonly server: ServerPart;
-  /** How the own server is reached, also where the other settings have problems. */
+  /** How to reach the local server. It is set even if other settings have problems. */
   readonly ownConninfo: string;
   readonly dataDirectory: string | null;
 }
@@ -101,13 +106,16 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   };
 }
 
-/** Unless somebody is at work there. */
+/** Cleans up after a killed copy or rewind, unless a worker is running on the data directory. */
 async function settle(dataDirectory: string): Promise<void> {
   if (existsSync(dirname(dataDirectory)) && !(await workerRuns(dataDirectory)))
     await settleDataDirectory(dataDirectory);
 }
 
-/** The worker would start and stop one server and watch another. */
+/**
+ * The data directory must be the connected server's. Otherwise the worker would control one server and watch
+ * another.
+ */
 function otherServer(given: DataDirectory | null, shown: string | null): readonly string[] {
   if (given === null || shown === null || realPath(given.path) === realPath(shown)) return [];
   return [
@@ -138,7 +146,7 @@ function directoryOf(path: string | undefined): DataDirectory | string | null {
   return path === undefined || path === '' ? null : readDataDirectory(path);
 }
 
-/** PGHOST and PGPORT come first; else the socket and port the data directory tells; else libpq's defaults. */
+/** PGHOST and PGPORT come first, then the socket and port of the data directory, then libpq's defaults. */
 function defaultConninfo(env: NodeJS.ProcessEnv, directory: DataDirectory | null): string {
   if (directory === null || env['PGHOST'] || env['PGPORT']) return '';
   return localConninfo(directory);
@@ -174,7 +182,8 @@ async function serverLayer(
       return { contents, dataDirectory: heard.dataDirectory, part: { kind: 'none', failure } };
     }
     const { entries, unknown } = serverContents(directory.contents.entries);
-    // Files that cannot be read say nothing, and none says what the server was started with.
+    // Keep the earlier values if the files cannot be read. Always keep those that no file has, such as values
+    // from the server's command line.
     const isWhole = directory.contents.problems.length === 0;
     const kept = heard.entries.filter(({ source }) => !isWhole || source.kind === 'session');
     return {
@@ -185,7 +194,10 @@ async function serverLayer(
   }
 }
 
-/** A living server that does not let us in is the operator's mistake; one that is silent or on its way up is not. */
+/**
+ * True if a running server rejects the connection, which the operator must fix. False if the server is
+ * silent, starting, stopping or out of connections.
+ */
 export function isLockedOut(server: ServerPart): boolean {
   if (server.kind === 'asked') return false;
   const { kind } = server.failure;

@@ -1,4 +1,4 @@
-/** The setting `pgbouncer`: a list of admin consoles as text, taken apart and judged. Pure; nobody is connected to. */
+/** Parses and validates the setting `pgbouncer`, a list of admin consoles. It opens no connection. */
 import { maskConninfo, parseConninfo, placeOf, withKeywords } from '../core/formats/conninfo.js';
 
 /** The database by which PgBouncer knows its admin console. */
@@ -26,7 +26,7 @@ export function parseConsoles(text: string): ParsedConsoles {
     : { kind: 'problem', message: `${twice} is named twice` };
 }
 
-/** At `;` and line ends, but not within quotes, where a password may hold them. */
+/** Splits at `;` and line ends, except within quotes, because a password may contain them. */
 function splitConsoles(text: string): readonly string[] {
   const found = text.match(/(?:\\.|'(?:\\.|[^'\\])*(?:'|$)|[^;\n\\'])+/gs) ?? [];
   return found.map((entry) => entry.trim()).filter((entry) => entry !== '');
@@ -47,7 +47,7 @@ function consoleProblem(conninfo: string): string | null {
   return dbname === consoleName ? null : `the admin console is dbname=pgbouncer, not dbname=${dbname}`;
 }
 
-/** The setting as it may be shown. */
+/** The setting with its passwords masked. */
 export function maskConsoles(text: string): string {
   return splitConsoles(text).map(maskConninfo).join('; ');
 }

@@ -1,6 +1,6 @@
 /**
- * The settings in a running server's configuration files, as the server itself reads them, and what else only it knows.
- * Read only; one short session.
+ * Reads the settings from a running server: those in its configuration files, and those that only a session
+ * shows. It uses one short session and changes nothing.
  */
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
@@ -12,7 +12,10 @@ import type { SettingEntry } from './sources.js';
 
 export interface ServerSettings {
   readonly lines: readonly FileEntry[];
-  /** Seen in the session only: given on the server's command line or to the role, or the files may not be read. */
+  /**
+   * Values that only the session shows. They were set on the server's command line or for the role, or the
+   * role may not read the files.
+   */
   readonly session: readonly SettingEntry[];
   /** null = this role may not see it. */
   readonly dataDirectory: string | null;

@@ -1,12 +1,12 @@
 /**
  * Every setting of pgkeeper in one table: name, default, unit, meaning. The same table gives the names in
- * postgresql.conf (`pg_keeper.NAME`), the environment (`PGKEEPER_NAME`) and the flags (`--name`, with dashes).
- * Reading is load.ts, judging is check.ts; neither is here.
+ * postgresql.conf (`pg_keeper.NAME`), the environment (`PGKEEPER_NAME`) and the flags (`--name`, with
+ * dashes). load.ts reads the values, and check.ts validates them.
  */
 import { randomInt } from 'node:crypto';
 import type { CoreSettings } from '../core/model/types.js';
 
-/** All settings of one worker, read and judged. Durations in ms. */
+/** The validated settings of one worker. Durations are in ms. */
 export interface Settings {
   readonly nodeName: string;
   readonly keepaliveTimeMs: number;
@@ -27,18 +27,18 @@ export interface Settings {
   readonly pgbouncer: readonly string[];
   /** Longest wait for a PAUSE. */
   readonly pgbouncerTimeoutMs: number;
-  /** Older rows of pgkeeper.events are deleted by the master's worker; 0 = none. */
+  /** The master's worker deletes older rows of pgkeeper.events. 0 keeps them for ever. */
   readonly eventRetentionMs: number;
   /** 0 = nothing is kept. */
   readonly lostWalLimitBytes: number;
   /** Replication slots for every other node on this server, and one for this node on every other. */
   readonly manageSlots: boolean;
   readonly logLevel: LogLevel;
-  /** How the worker reaches its own server. May hold a password. */
+  /** How the worker reaches the local server. May hold a password. */
   readonly ownConninfo: string;
-  /** null = asked from the server. */
+  /** Null means that the server is asked for it. */
   readonly dataDirectory: string | null;
-  /** null = found: beside the running server's binary, else where the system keeps PostgreSQL. */
+  /** Null means the directory of the running server's binary, or else the system's PostgreSQL directory. */
   readonly binDirectory: string | null;
 }
 
@@ -72,7 +72,7 @@ export type SettingName =
 
 export interface Definition {
   readonly name: SettingName;
-  /** As in a file; null = none, see `meaning`. */
+  /** The default, written as in a file. Null if there is no fixed default; see `meaning`. */
   readonly fallback: string | null;
   /** What a value looks like, for help texts. */
   readonly value:
@@ -87,7 +87,7 @@ export interface Definition {
     | 'CONNINFO'
     | 'DIR';
   readonly meaning: string;
-  /** Spellings of the original that mean the same. */
+  /** Other spellings, from the original pg_keeper. */
   readonly aliases?: readonly string[];
 }
 
@@ -238,7 +238,7 @@ const byName: ReadonlyMap<string, Definition> = new Map(
   ),
 );
 
-/** The setting of that name, the original's spellings included; undefined if there is none. */
+/** Looks a setting up by its name or an alias. */
 export function definitionOf(name: string): Definition | undefined {
   return byName.get(name.toLowerCase());
 }
@@ -253,7 +253,7 @@ export function flagName(name: string): string {
   return name.replaceAll('_', '-');
 }
 
-/** What the decisions depend on. `seed` feeds the worker's random pauses. */
+/** The settings that the core needs. `seed` feeds the worker's random pauses. */
 export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2 ** 31)): CoreSettings {
   return {
     name: settings.nodeName,

@@ -1,6 +1,6 @@
 /**
- * A setting as text together with where it came from, and the way from each source's own form to that. Nothing here
- * judges a value.
+ * Converts each source of settings to entries that hold a value's text and its origin. Nothing here validates
+ * a value.
  */
 import type { FileEntry } from '../process/configuration-file.js';
 import { inFile, suggestion } from './misspellings.js';
@@ -23,7 +23,7 @@ export interface SettingEntry {
 
 export interface SourceContents {
   readonly entries: readonly SettingEntry[];
-  /** Names nobody knows: most often typing errors. */
+  /** Messages about unknown names, which are usually typing errors. */
   readonly unknown: readonly string[];
 }
 
@@ -45,10 +45,13 @@ export function describeSource(source: Source): string {
   }
 }
 
-/** What the keeper itself keeps under the same prefix in the server's files. */
+/** Internal parameters that pgkeeper sets under the same prefix. They are not settings. */
 const ownMarks: ReadonlySet<string> = new Set(['fenced', 'diverged', 'asked_conninfo', 'asked_query']);
 
-/** Lines `pg_keeper.x = 'v'` of a file. All else in it belongs to the server, but a bare name of ours is a slip. */
+/**
+ * Takes the lines `pg_keeper.x = 'v'` of a file, and leaves the others to the server. In the --config file, a
+ * setting without its prefix is reported as a mistake.
+ */
 export function entriesOfFile(lines: readonly FileEntry[], kind: 'file' | 'server'): SourceContents {
   const entries: SettingEntry[] = [];
   const unknown: string[] = [];
@@ -67,12 +70,12 @@ export function entriesOfFile(lines: readonly FileEntry[], kind: 'file' | 'serve
   return { entries, unknown };
 }
 
-/** data_directory is PostgreSQL's own setting too, so a plain one says nothing of ours. */
+/** data_directory is also a PostgreSQL parameter, so it is no mistake without the prefix. */
 function isOnlyOurs(definition: Definition | undefined, name: string): boolean {
   return definition !== undefined && name !== 'data_directory';
 }
 
-/** PGKEEPER_KEEPALIVE_TIME and its kind. misspellings.ts reports the other variables. */
+/** Reads variables such as PGKEEPER_KEEPALIVE_TIME. misspellings.ts reports the other variables. */
 export function entriesOfEnvironment(env: NodeJS.ProcessEnv): readonly SettingEntry[] {
   return definitions.flatMap(({ name, aliases }) =>
     [name, ...(aliases ?? [])].flatMap((spelling) => {

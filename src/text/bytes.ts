@@ -1,4 +1,4 @@
-/** Amounts of data as people read them. */
+/** Formats amounts of data for display. */
 
 /** 1234567 -> '1.2 MB'. */
 export function formatBytes(bytes: number | null): string | null {

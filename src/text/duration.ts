@@ -1,6 +1,6 @@
 /**
- * Durations as people write them in PostgreSQL's files: '500ms', '5s', '1min', '1h', '1d', '250us'. A bare number is
- * seconds, as it was in the first pg_keeper. Inside the program a duration is milliseconds.
+ * Durations as written in PostgreSQL's files: '500ms', '5s', '1min', '1h', '1d', '250us'. A bare number means
+ * seconds, as in the original pg_keeper. Inside the program a duration is in milliseconds.
  */
 import { inBaseUnit, parseQuantity } from './setting-values.js';
 
@@ -13,7 +13,7 @@ const unitMs: ReadonlyMap<string, number> = new Map([
   ['d', 86_400_000],
 ]);
 
-/** What fits PostgreSQL's own integer settings and setTimeout alike: 2^31 - 1 ms, nearly 25 days. */
+/** The limit of both PostgreSQL's integer settings and setTimeout: 2^31 - 1 ms, nearly 25 days. */
 const longestMs = 2_147_483_647;
 
 export type ParsedDuration =
@@ -24,7 +24,9 @@ function problem(message: string): ParsedDuration {
   return { kind: 'problem', message };
 }
 
-/** Reads a duration. Units are compared exactly, as PostgreSQL does; blanks may stand around and before the unit. */
+/**
+ * Parses a duration. Units are case-sensitive, as in PostgreSQL. Spaces may surround the number and the unit.
+ */
 export function parseDuration(text: string, mostMs: number = longestMs): ParsedDuration {
   const quantity = parseQuantity(text);
   if (quantity === null) return problem(`"${text}" is not a duration; write it as in 500ms, 5s or 1min`);

@@ -1,4 +1,6 @@
-/** Events wait here in order; a wake is never queued twice. A full mailbox is a bug, not a load problem. */
+/**
+ * The worker's queue of events. A wake is never queued twice. A full mailbox is a bug, not a load problem.
+ */
 import type { KeeperEvent } from '../core/model/events.js';
 
 const capacity = 10_000;

@@ -1,4 +1,4 @@
-/** Effect -> port call. Every effect, exhaustively; what comes back comes as an event. */
+/** Turns each effect into a call of a port. Results come back as events. */
 import type { Effect } from '../core/model/effects.js';
 import type { Ports } from '../ports.js';
 

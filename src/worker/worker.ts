@@ -1,5 +1,6 @@
 /**
- * The loop: take an event, step, hand the effects out, log the reasons. No decision and no I/O of its own.
+ * The worker's loop: take an event, run the core's step, log the reasons and perform the effects. It makes no
+ * decisions and does no I/O itself.
  */
 
 import { guardOrder } from '../core/guard-deadline.js';
@@ -18,16 +19,19 @@ import { messageOf } from '../text/error-text.js';
 import { Mailbox } from './mailbox.js';
 import { perform } from './perform.js';
 
-/** Wall time may run ahead of monotonic time by this much between two turns before it counts as a sleep of the machine. */
+/**
+ * If the boot or wall clock gains more than this on the monotonic clock between two turns, the host was
+ * suspended.
+ */
 const longestJumpMs = 2000;
-/** Two clocks count as read at one time where no more lies between. */
+/** Readings of two clocks count as simultaneous if they are at most this far apart. */
 const readTogetherMs = 20;
 
 /** What others may see of a running worker. */
 export interface WorkerView {
   readonly state: string;
   readonly nodes: number;
-  /** It has looked at its server, or found it gone. */
+  /** The worker has polled the local server, or found it down. */
   readonly hasRole: boolean;
   /** The master is about to stop for a switchover. */
   readonly masterLeaves: boolean;
@@ -67,12 +71,12 @@ export class Worker {
     this.#receive({ kind: 'wake' });
   }
 
-  /** How others reach a node, as the registry says; null = not registered, or not known yet. */
+  /** A node's registered conninfo. Null if the node is not registered, or the registry is not known yet. */
   conninfoOf(node: string): string | null {
     return this.#conninfoOf(node);
   }
 
-  /** Every other node was seen to have that replication slot. */
+  /** Whether every other node was seen to have this replication slot. */
   slotIsEverywhere(slot: string): boolean {
     const { registry, links, settings } = this.#keeper;
     const others =
@@ -82,7 +86,7 @@ export class Worker {
     );
   }
 
-  /** Takes a turn, also when nothing is due, and says whether it came to its end: the worker is alive. */
+  /** A liveness check: runs a turn even if nothing is due, and returns whether it completed. */
   takesTurns(): boolean {
     const before = this.#turns;
     this.#receive({ kind: 'wake' });
@@ -102,7 +106,7 @@ export class Worker {
     this.#receive({ kind: 'settings', settings });
   }
 
-  /** Gives votes back where that is safe and ends every session. */
+  /** Releases the votes if that is safe, and ends every session. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancelWake();
@@ -143,7 +147,7 @@ export class Worker {
     this.#turns += 1;
   }
 
-  /** A broken invariant ends the process with what led to it; the supervisor starts it anew. */
+  /** A broken invariant ends the process, with the last events in the error. The supervisor restarts it. */
   #step(event: KeeperEvent, now: number): ReturnType<typeof step> {
     try {
       return step(this.#keeper, event, now);
@@ -158,19 +162,22 @@ export class Worker {
     }
   }
 
-  /** Monotonic time that stood still while wall time went on means the votes may be older than they look. */
+  /**
+   * Lapses the votes if the host was suspended. The monotonic clock stood still, so they are older than they
+   * seem.
+   */
   #noticeSleep(now: number): void {
     const offset = this.#outerMs() - now;
-    // Held up between two clocks it read no offset; the next turn does.
+    // The process was delayed between the two readings, so the offset is wrong. The next turn measures again.
     if (this.#ports.clock.monotonicMs() - now > readTogetherMs) return;
-    // So much longer than its lease others wait: more than that may be time in which one of them writes.
+    // Other nodes wait T - lease_ttl beyond the lease. After a longer suspension, one of them may be master.
     const { settings } = this.#keeper;
     const spareMs = failoverTimeMs(settings) - settings.leaseTtlMs;
     if (offset - this.#offsetMs > Math.min(longestJumpMs, spareMs)) lapseVotes(this.#keeper);
     this.#offsetMs = offset;
   }
 
-  /** A clock that goes on while the machine sleeps. */
+  /** A clock that keeps running while the host is suspended. */
   #outerMs(): number {
     const { clock } = this.#ports;
     return clock.bootMs === undefined ? clock.wallMs() : clock.bootMs();
@@ -181,7 +188,10 @@ export class Worker {
     if (this.#recent.length > 40) this.#recent = this.#recent.slice(-20);
   }
 
-  /** The list is a new one only where the registry has changed; none where it is gone, or not known yet. */
+  /**
+   * Passes changes of the node list to the local server's adapter. The array is a new object only if the
+   * registry has changed. The list is empty if the registry is gone or not known yet.
+   */
   #remember(): void {
     const nodes = this.#keeper.registry?.nodes ?? null;
     const isKept = comesBackFenced(this.#keeper);
