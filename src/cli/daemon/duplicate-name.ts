@@ -1,6 +1,7 @@
 /**
- * Two servers must not go by one name: a copied host brings the name of its model along, and each of the two would count a vote of its
- * own as that of the one node. Looked at where a worker starts: the registry says where the node of that name is.
+ * Refuses to start a worker under a wrong node name. A cloned host keeps the original's node_name, and each
+ * of the two servers would count its own vote as that node's. The check runs when a worker starts, against
+ * the address in the registry.
  */
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
@@ -14,7 +15,7 @@ import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 
 const boundMs = 2000;
 
-/** Which server it is: no other has started at that microsecond on that port. $1 = the name. */
+/** Identifies a server by its start time and port, and tells whether it uses the node name $1. */
 const identitySql = `select extract(epoch from pg_postmaster_start_time())::text || ' ' || current_setting('port') as server,
   coalesce(current_setting('pg_keeper.node_name', true) = $1, false) or exists (select from pg_stat_activity a
     where a.application_name like 'pgk %' and ${isWorkerSql}
@@ -25,7 +26,7 @@ interface Identity {
   readonly goes_by_it: boolean;
 }
 
-/** Null = it does not answer, or does not tell. */
+/** Null if the server does not answer or the query fails. */
 async function asked<T>(conninfo: string, look: (client: pg.Client) => Promise<T>): Promise<T | null> {
   try {
     return await withClient(
@@ -49,8 +50,9 @@ async function identityOf(client: pg.Client, name: string): Promise<Identity | n
 }
 
 /**
- * A master's worker that is started under a wrong name would find that it is no node, and leave the master to itself. No row where the server is
- * no master, or has a registry that came with a dump.
+ * Finds the registered master, if this server accepts writes. A worker started there under a wrong name would
+ * find itself unregistered, and leave the master unmanaged. Returns no row on a standby, or if the registry
+ * was restored from a dump.
  */
 const strangerSql = `select c.master from pgkeeper.cluster_state c
   where not pg_is_in_recovery() and c.master is not null
@@ -74,8 +76,8 @@ async function placeOf(client: pg.Client, name: string): Promise<Place> {
 }
 
 /**
- * Throws where this worker must not run beside that server: it could not end it, or goes by a wrong name. All is asked on one session: beside a
- * master whose worker is started again its guard counts the time.
+ * Throws if this worker could not kill the local server, or has a wrong node name. The local queries share
+ * one session to save time: while a master's worker restarts, the guard's deadline keeps running.
  */
 export async function refuseWrongPlace(loaded: LoadedSettings, settings: Settings): Promise<void> {
   if (loaded.server.kind !== 'asked') return;
@@ -91,7 +93,7 @@ export async function refuseWrongPlace(loaded: LoadedSettings, settings: Setting
     await refuseDuplicateName(nodeName, wholeConninfo(place.conninfo), place.identity);
 }
 
-/** The server takes writes in a cluster that knows no node of this name. */
+/** For a writable server whose cluster has no node of this name. */
 function strangerRefusal(nodeName: string, master: string): CommandFailure {
   return new CommandFailure(
     exitCodes.refused,
@@ -103,7 +105,10 @@ function strangerRefusal(nodeName: string, master: string): CommandFailure {
   );
 }
 
-/** Throws when the node of this name is another server, which answers and goes by it. One that is away is no hindrance: this may be its successor. */
+/**
+ * Throws if another server answers at the registered address and uses this name. An unreachable server is no
+ * obstacle, because the local one may be its replacement.
+ */
 async function refuseDuplicateName(nodeName: string, conninfo: string, own: Identity): Promise<void> {
   const there = await asked(conninfo, (client) => identityOf(client, nodeName));
   if (there === null || there.server === own.server || !there.goes_by_it) return;

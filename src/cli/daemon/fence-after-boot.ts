@@ -1,6 +1,7 @@
 /**
- * `pgkeeper fence-after-boot`: run by the unit of a server before it starts. A master whose host lost power comes up as a standby
- * until its worker has found out who is master, and not writable beside somebody who took its place.
+ * `pgkeeper fence-after-boot`: the server's unit runs this before it starts PostgreSQL. A master whose host
+ * lost power then starts as a standby, until its worker has found out who is master. Otherwise it could
+ * accept writes beside its successor.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -56,7 +57,8 @@ function fence(path: string): void {
 
 function whyUntouched(path: string): string | null {
   const runs = serverProcesses(path).length > 0;
-  // Half rewound data have the other server's files, and may have no standby.signal (rewind.ts): they would come up as a second master.
+  // A half-rewound directory has the other server's files, and may lack standby.signal (rewind.ts). Unless it
+  // is fenced, it would start as a second master.
   if (!runs && readUnfinished(path) !== null) return null;
   const boot = keptInBoot(path);
   if (boot === 'none') return 'no worker keeps this server';

@@ -1,4 +1,4 @@
-/** `pgkeeper guard`: started by a worker, not by people. */
+/** `pgkeeper guard`: started by a worker, not by an operator. */
 import { createLogger, goOnWithoutReader } from '../../logging.js';
 import { logWriter } from '../../process/disk/log-relay.js';
 import { runGuard } from '../../process/guard/guard.js';

@@ -1,16 +1,16 @@
-/** `pgkeeper worker --handover`: a worker that is told to stop beside the master makes another node master first. */
+/** `pgkeeper worker --handover`: when the master's worker is told to stop, it runs a switchover first. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { openClient, queryWithDeadline } from '../../postgres/connect.js';
 import { wholeConninfo } from '../../postgres/node-address.js';
 import { messageOf } from '../../text/error-text.js';
 import { untilFinished } from '../commands/switchover/switchover.js';
 
-/** With the checkpoint before it, which may take long. systemd waits 90 s by default. */
+/** Includes the preceding checkpoint, which may take long. systemd waits 90 s by default. */
 const boundMs = 80_000;
 const connectMs = 5000;
 const lookMs = 50;
 
-/** Never rejects: a worker that is told to stop stops. */
+/** Never rejects, because the worker must stop whatever the outcome. */
 export async function handOver(
   ownConninfo: string,
   state: () => string,
@@ -29,7 +29,7 @@ export async function handOver(
       request = await untilFinished([ownConninfo, ...others], id, until - performance.now(), tellNobody);
     }
     log(`handover: ${request?.state ?? 'not finished'}${request === null ? '' : `, ${request.reason}`}`);
-    // Its server is brought back as a standby by nobody else.
+    // Wait until the local server is a standby. No other worker would bring it back.
     while (request?.state === 'done' && state() !== 'standby:connected' && performance.now() < until)
       await delay(lookMs);
   } catch (error) {
@@ -39,7 +39,7 @@ export async function handOver(
 
 interface OpenRequest {
   readonly id: number;
-  /** Asked here, or already under way: stopping the worker now would break that one off. */
+  /** False if the request was already under way. Stopping the worker now would abort it. */
   readonly mine: boolean;
   readonly others: readonly string[];
 }
@@ -67,5 +67,5 @@ async function openRequest(ownConninfo: string): Promise<OpenRequest> {
   }
 }
 
-/** The log has the outcome; what a command says meanwhile is for terminals. */
+/** Drops the progress messages, which are meant for a terminal. The log gets the outcome. */
 function tellNobody(): void {}

@@ -1,7 +1,7 @@
 /**
- * The worker's upkeep, every 10 s: has the server reloaded its files, which objects are installed, are there old events, are the
- * replication slots right, where does the server log to, has the WAL archive a gap? Tells the log what changed.
- * Decides nothing, and nothing waits for it.
+ * The worker's upkeep, every 10 s. It detects configuration reloads, checks the installed objects, deletes
+ * old events, reconciles replication slots, locates the server log, and watches the WAL archive for gaps. It
+ * logs what changed. It makes no failover decision, and nothing waits for it.
  */
 import type pg from 'pg';
 import type { Note } from '../../core/model/reasons.js';
@@ -21,13 +21,13 @@ import { programVersion } from '../terminal/version.js';
 import { ArchiveUpkeep } from './archive-upkeep.js';
 
 const upkeepMs = 10_000;
-/** After a change of the cluster; long enough to stay out of the way of a failover. */
+/** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
 const soonMs = 1000;
-/** Between two looks for old events where there was not a whole batch of them. */
+/** The pause after a deletion of old events that found less than a full batch. */
 const retentionPauseMs = 600_000;
 /** How often the upkeep asks whether the master's archiver is to be polled. */
 const archiverTickMs = 250;
-/** Of every statement. */
+/** The deadline of each statement. */
 const deadlineMs = 3000;
 
 export interface WorkerUpkeepOptions {
@@ -37,7 +37,7 @@ export interface WorkerUpkeepOptions {
   readonly note: (note: Note) => void;
   /** Was every other node seen to have the replication slot of this one? */
   readonly slotIsEverywhere: () => boolean;
-  /** The server answered; `reloaded`: it has read its files again since the last time. */
+  /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
   readonly onAnswer: (reloaded: boolean) => void;
 }
 
@@ -51,7 +51,7 @@ export class WorkerUpkeep {
   #archiverPoll: Promise<void> | null = null;
   #learnsLogFile = false;
   #view: WorkerView = { state: '', nodes: 0, hasRole: false, masterLeaves: false };
-  /** A worker that was started with a wrong database finds no node, and must not take their slots away. */
+  /** A worker that was started with a wrong database finds no nodes, and must not drop their slots. */
   #hadNodes = false;
   #timer: NodeJS.Timeout | null = null;
   #soon: NodeJS.Timeout | null = null;
@@ -87,8 +87,8 @@ export class WorkerUpkeep {
   }
 
   /**
-   * Something has changed that slots depend on: the next time need not be awaited. Standbys come after the master, which makes the
-   * slots they look for, and not at the same time, since each starts its WAL receiver anew.
+   * Runs the upkeep early, after a change that affects slots. Standbys run after the master, which creates
+   * the slots that they need. Their delay is random, because each restarts its WAL receiver.
    */
   soon(): void {
     if (this.#timer === null) return;
@@ -97,7 +97,7 @@ export class WorkerUpkeep {
     this.#soon = setTimeout(() => this.#poll(), isMaster ? soonMs : (1.5 + Math.random()) * soonMs);
   }
 
-  /** A new role or another number of nodes brings the next time forward. */
+  /** A new role or a changed number of nodes triggers an early run. */
   show(view: WorkerView): void {
     const before = this.#view;
     this.#view = view;
@@ -145,7 +145,7 @@ export class WorkerUpkeep {
       .catch(() => undefined)
       .finally(() => {
         this.#polling = false;
-        // Opened while it was stopped.
+        // A session may have been opened after stop().
         if (this.#timer === null) this.#endSessions();
       });
   }
@@ -195,7 +195,7 @@ export class WorkerUpkeep {
       this.#options.logger.debug({ deletedEvents }, `${deletedEvents} old events deleted`);
   }
 
-  /** Nothing installed is told elsewhere: it may be meant so. */
+  /** A missing schema is reported elsewhere, and may be intended. */
   #saySchema(schema: InstalledSchema | null): void {
     if (schema === null || schema.kind === 'missing') return;
     const { logger } = this.#options;
@@ -217,8 +217,9 @@ export class WorkerUpkeep {
 }
 
 /**
- * No election is near, so that nothing of its time is taken, and no slot changes under it. A standby in maintenance stands in none, and
- * receives WAL all the time: slots that stood still would keep all of it.
+ * True if no election is near. Upkeep must not slow an election down, or change slots during one. Maintenance
+ * counts as calm: such a standby is never a candidate, and it keeps receiving WAL, all of which its slots
+ * would retain if they did not advance.
  */
 function isCalm({ state, hasRole, masterLeaves }: WorkerView): boolean {
   return hasRole && !masterLeaves && /^(master:.*|standby:(connected|ready)|maintenance)$/.test(state);

@@ -1,6 +1,6 @@
 /**
- * `pgkeeper worker`: the one place where settings, core and adapters are put together, and where signals arrive.
- * What the worker then does is not here.
+ * `pgkeeper worker`: wires the settings, the core and the adapters together, and handles signals. It contains
+ * none of the worker's decisions.
  */
 import { setFlagsFromString } from 'node:v8';
 import { slotNameOf } from '../../core/formats/slot-names.js';
@@ -35,16 +35,20 @@ import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
 
-/** Ending sessions takes a moment; a frozen server must not hold up the end of the worker. */
+/** Closing the sessions takes a moment, but a hung server must not keep the worker from exiting. */
 const stopBoundMs = 3000;
-/** Whatever the worker waits for then, it has started: systemd need not wait for a server that is down. */
+/**
+ * After this time the worker reports ready in any case, so that systemd does not wait for a server that is
+ * down.
+ */
 const readyBoundMs = 10_000;
 
 /** Runs until a signal ends it. */
 export async function runWorker(request: LoadRequest, handover = false): Promise<ExitCode> {
-  // Until there is something to reload: a signal that comes early must not end the worker.
+  // Ignore SIGHUP until the real handler is installed. By default it would end the process.
   process.on('SIGHUP', () => undefined);
-  // Else V8 throws away the code of what has not run for long, such as an election, and compiles it again when it is needed most.
+  // Otherwise V8 discards the bytecode of rarely used code, such as an election, and has to compile it again
+  // during a failover.
   setFlagsFromString('--no-flush-bytecode');
   const loaded = await loadSettings({ ...request, finishesCopies: true });
   const settings = usableSettings(loaded);
@@ -68,12 +72,12 @@ class Daemon {
   #diskProbe: DiskProbe | null = null;
   /** The server runs and is a node of a cluster. */
   #isServing = false;
-  /** The name, the place and the way to the server stay as they were at the start. */
+  /** The node name, the data directory and the local conninfo keep their values from the start. */
   #settings: Settings;
   #core: CoreSettings;
-  /** By the server's last answer. */
+  /** The settings from the server's last answer. */
   #heard: Heard | null = null;
-  /** Else the settings are read again with its next answer. */
+  /** While this is false, the settings are loaded again as soon as the server answers. */
   #serverAsked = false;
   #shownState = '';
   #stopping = false;
@@ -96,7 +100,8 @@ class Daemon {
       logger: this.#logger,
       note: (note) => this.#worker.note(note),
       slotIsEverywhere: () => this.#worker.slotIsEverywhere(slotNameOf(this.#settings.nodeName)),
-      // Settings count from the server's reload on, as everywhere in PostgreSQL; a worker started first reads them late.
+      // Settings take effect when the server reloads, as usual in PostgreSQL. A worker that started before
+      // its server reads them at the first answer.
       onAnswer: (reloaded) => {
         if (reloaded || !this.#serverAsked) this.#reload();
       },
@@ -247,14 +252,17 @@ class Daemon {
     return handOver(this.#settings.ownConninfo, () => this.#shownState, log);
   }
 
-  /** `pg_keeper: n1 (master:connected, 3)`, as in the original; ps shows as much of it as the command line was long. */
+  /**
+   * Sets the process title as the original pg_keeper does: `pg_keeper: n1 (master:connected, 3)`. ps cuts it
+   * to the length of the command line.
+   */
   #show(view: WorkerView): void {
     const { state, nodes, hasRole } = view;
     this.#upkeep.show(view);
     this.#shownState = hasRole ? state : '';
     const wasServing = this.#isServing;
     this.#isServing = hasRole && nodes > 0 && !['unreachable', 'fenced', 'rejoining'].includes(state);
-    // At once: a full disk that has crashed the server may have room again after the restart.
+    // Probe the disk at once: a full disk that crashed the server may have room again after the restart.
     if (this.#isServing !== wasServing) this.#diskProbe?.check();
     const text = `${this.#settings.nodeName} (${state}, ${nodes})`;
     process.title = `pg_keeper: ${text}`;
@@ -299,7 +307,7 @@ class Daemon {
     const isFirst = !this.#serverAsked;
     this.#hear(loaded);
     this.#logNewNotes(loaded);
-    // Its server was down when this worker started.
+    // The server was down when this worker started, so this check is still due.
     if (isFirst && this.#serverAsked) void this.#endUnlessSeen();
     if (loaded.settings === null) {
       const text = `settings are refused, the old ones stay: ${loaded.problems.join('; ')}`;

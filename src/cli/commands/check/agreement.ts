@@ -1,4 +1,4 @@
-/** Settings that every node must have alike, since any of them may be master next. Pure: looks and facts in, findings out. */
+/** Checks the settings that must agree on all nodes, because any node may become master. Pure. */
 import { placeOf } from '../../../core/formats/conninfo.js';
 import type { Wish } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
@@ -24,7 +24,10 @@ export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly Server
 const places =
   ' in postgresql.conf, then SELECT pg_reload_conf(); a flag, the environment or a --config file of a worker may say otherwise (pgkeeper check on its host shows it)';
 
-/** Any node may become master and hold a lease of its own length; no other may promote before that has run out. */
+/**
+ * Every node's lease_ttl must be below every node's T. Any node may become master, and no other may be
+ * promoted before its lease has ended.
+ */
 function timeFindings(cluster: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   const times = cluster.nodes.flatMap((node) => {
@@ -102,7 +105,10 @@ const shared: readonly (readonly [SettingName, (settings: ShownSettings) => stri
   ['quorum', ({ quorum }) => quorum],
 ];
 
-/** The settings that `check` has found are those of its own flags and environment; the worker may have others. */
+/**
+ * Compares the settings of the local worker with those that `check` loaded. They can differ, because each
+ * process has its own flags and environment.
+ */
 export function ownWorkerFindings(
   { settings }: Pick<LoadedSettings, 'settings'>,
   cluster: ClusterPoll,
@@ -126,8 +132,8 @@ export function ownWorkerFindings(
 }
 
 /**
- * A new master goes by its own files, and by what the last one wished only where they say nothing. So for each other node: would it wish
- * the same by its files as by the master's?
+ * Checks that a failover would not change the desired synchronous_standby_names. A new master uses the value
+ * in its own files, and inherits the last master's value only if it has none.
  */
 function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find(({ name }) => name === registry.master);
@@ -139,7 +145,7 @@ function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]):
     if (name === master.name || syncWish === null || syncWish.trim() === '') return [];
     const own = wishAfter(registry, master.name, name, syncWish);
     const theirs = wishAfter(registry, master.name, name, wish);
-    // One that cannot be used has a finding of its own.
+    // An invalid value is reported elsewhere.
     if (own === null || theirs === null || own === theirs) return [];
     return [
       about(
@@ -153,24 +159,24 @@ function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]):
   });
 }
 
-/** What `text` means when `next` has taken over from `last`, in one spelling. Null = it cannot be used. */
+/** The canonical form of `text` after `next` has taken over from `last`. Null if `text` is invalid. */
 function wishAfter(registry: Registry, last: string, next: string, text: string | null): string | null {
   const wish = resolveWish(text ?? '', next, last, registry.nodes);
   return wish.kind === 'refused' ? null : spellingOf(wish);
 }
 
-/** Only FIRST minds the order. */
+/** The order of the members matters only with FIRST. */
 function spellingOf({ method, needed, members }: Wish): string {
   return JSON.stringify([method, needed, method === 'quorum' ? [...members].sort() : members]);
 }
 
-/** The master pauses clients before a switchover, and the next one lets them go on. */
+/** All nodes must list the same PgBouncers: the old master pauses them, and the new one resumes them. */
 function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
   const consoles = cluster.nodes.flatMap((node) => {
     const look = answered(node);
     if (look === null || node.voter.kind !== 'node') return [];
     const parsed = parseConsoles(look.keeperSettings['pgbouncer'] ?? '');
-    // One that cannot be read has a finding of its own.
+    // An invalid setting is reported elsewhere.
     if (parsed.kind === 'problem') return [];
     return [{ name: node.voter.name, places: parsed.conninfos.map(placeOf).sort().join(', ') || 'none' }];
   });
@@ -187,7 +193,7 @@ function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
   ];
 }
 
-/** Clients come with the master's place to a server that nobody has asked before whether it lets them in. */
+/** Finds client rules in the master's pg_hba.conf that a standby lacks. Only a failover would reveal them. */
 function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const rulesOf = (name: string | null) => facts.find((one) => one.name === name)?.clientRules ?? null;
   const wanted = rulesOf(registry.master);

@@ -1,4 +1,4 @@
-/** `pgkeeper check`: every prerequisite and setting of this server and its peers. Collects, has it judged, prints. */
+/** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { classifyFailure } from '../../../postgres/failure.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
@@ -85,7 +85,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   return { settings, servers, cluster, findings };
 }
 
-/** A server with a name of its own that no node has. */
+/** Reports a local node_name that is not in the registry. */
 function strangerFindings(
   settings: LoadedSettings,
   registered: ReadonlyMap<string, string>,
@@ -104,7 +104,10 @@ function strangerFindings(
   ];
 }
 
-/** The server this command is pointed at: all of it if it is not registered, its role if that is another than the registered one. */
+/**
+ * Checks the server that this command is connected to. An unregistered server gets every check. For a
+ * registered one, only the session's role is checked, and only if the workers use another role.
+ */
 function ownFindings(
   own: ServerFacts,
   servers: readonly ServerFacts[],
@@ -113,7 +116,7 @@ function ownFindings(
   const registered = servers.find((facts) => facts.name === own.name);
   if (registered === undefined) return findingsOfServer(own, context);
   if (registered === own || registered.role === own.role) return [];
-  // Another superuser is the operator, whose statement logging does not concern the workers' password.
+  // Another superuser is the operator. Logging that role's statements cannot expose the workers' password.
   return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser });
 }
 
@@ -162,7 +165,7 @@ interface Peers {
   readonly failed: readonly Finding[];
 }
 
-/** Every registered node by its own conninfo, as the workers reach it, all at the same time. */
+/** Examines all registered nodes in parallel, through the conninfos that the workers use. */
 async function askPeers(cluster: ClusterPoll): Promise<Peers> {
   const { nodes } = cluster;
   const answers = await Promise.all(

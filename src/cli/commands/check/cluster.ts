@@ -1,4 +1,4 @@
-/** What must fit between the servers of a cluster: order of limits, settings, reachability, votes. Pure: looks and facts in, findings out. */
+/** The checks that compare the servers of a cluster: limits, settings, reachability and votes. Pure. */
 import { formatDuration } from '../../../text/duration.js';
 import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
@@ -35,7 +35,7 @@ export function findingsOfCluster(
   ];
 }
 
-/** Peers that reach a server which this host does not make it a matter of this host alone. */
+/** Reports servers that do not answer. If all peers reach one, only this host is affected: a warning. */
 function silentFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   return cluster.nodes.flatMap(({ voter, look }) => {
     if (look.kind === 'answered') return [];
@@ -81,7 +81,7 @@ function versionFindings(facts: readonly ServerFacts[]): readonly Finding[] {
   ];
 }
 
-/** One stream per name, and each standby streams from the present master. */
+/** Each standby must stream from the current master, and no two under the same name. */
 function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find((one) => one.name === cluster.registry.master && !one.inRecovery);
   if (master === undefined) return [];
@@ -117,7 +117,7 @@ function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]):
   return found;
 }
 
-/** pg_keeper.node_name of each server is the name it is registered under. */
+/** pg_keeper.node_name of each server must be its registered name. */
 function nameFindings(cluster: ClusterPoll): readonly Finding[] {
   return cluster.nodes.flatMap((node) => {
     const look = answered(node);
@@ -148,7 +148,7 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
   });
 }
 
-/** No decision compares clocks; times in logs and events do. */
+/** No decision compares clocks. An offset only distorts the times in logs and events. */
 const clockToleranceMs = 1000;
 
 function clockFindings(cluster: ClusterPoll): readonly Finding[] {
@@ -174,7 +174,7 @@ function reachFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly 
   const silent = new Set(
     cluster.nodes.flatMap(({ voter, look }) => (look.kind === 'silent' ? [voter.name] : [])),
   );
-  // A server that does not answer here either has its own finding.
+  // silentFindings reports the servers that this host cannot reach either.
   const lost = reach.filter((one) => !one.reached && !silent.has(one.to));
   if (lost.length === 0)
     return reach.length === 0 || silent.size > 0

@@ -1,4 +1,7 @@
-/** Settings of one server under which an acknowledged commit can be lost although synchronous replication is wished, or no hold stops one. */
+/**
+ * Finds settings of one server that can lose an acknowledged commit despite synchronous replication, or that
+ * let commits bypass the commit hold.
+ */
 
 import { type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
@@ -12,7 +15,10 @@ const topic = 'synchronous_commit';
 const mend = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
 const waitsForNobody = (value: string | null) => value === 'off' || value === 'local';
 
-/** Without synchronous replication a worker still holds commits, where it cannot end its server or must not yet. */
+/**
+ * The commit hold matters without synchronous replication too. A worker sets it when it cannot stop its
+ * server, or must not stop it yet.
+ */
 function holdFindings(facts: ServerFacts): readonly Finding[] {
   const value = settingOf(facts, topic);
   if (!waitsForNobody(value)) return [];

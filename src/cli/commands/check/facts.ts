@@ -1,4 +1,7 @@
-/** What `pgkeeper check` has to know of one server: read once, in one short session. Judging is server.ts and cluster.ts. */
+/**
+ * Reads what `pgkeeper check` needs from one server, in one short session. The checks themselves start in
+ * server.ts and cluster.ts.
+ */
 import type pg from 'pg';
 import { openClient, queryWithDeadline, targetOf } from '../../../postgres/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../../postgres/file-settings.js';
@@ -13,7 +16,7 @@ export interface ServerSetting {
   readonly value: string;
   /** As in pg_settings.source; null = hidden from this role. */
   readonly source: string | null;
-  /** The value after the next restart, where the configuration files have another one than is in force. */
+  /** The value after the next restart, if the configuration files differ from the value in force. */
   readonly afterRestart?: string;
 }
 
@@ -34,12 +37,12 @@ export interface ServerContext {
 export interface ServerSlot {
   readonly name: string;
   readonly lost: boolean;
-  /** A logical one on a standby that nobody uses, and that PostgreSQL does not keep in step with the master's. */
+  /** An unused logical slot on a standby, which PostgreSQL does not synchronize with the master. */
   readonly stranded?: boolean;
 }
 
 export interface ServerFacts {
-  /** Registered name, or how the server is called in messages. */
+  /** The registered name, or else the name to use in messages. */
   readonly name: string;
   readonly version: string;
   readonly versionNum: number;
@@ -50,8 +53,9 @@ export interface ServerFacts {
   readonly superuser: boolean;
   readonly replication: boolean;
   /**
-   * Of what deploy/grants.sql gives; empty for a superuser, and before PostgreSQL 15, where nobody else will do. Null = not asked:
-   * the objects are of another release, and that file wants its own.
+   * The rights from deploy/grants.sql that the role lacks. Empty for a superuser, and before PostgreSQL 15,
+   * where the role must be a superuser. Null if the installed objects are of another release, because
+   * grants.sql fits only its own.
    */
   readonly missingRights: readonly string[] | null;
   readonly dblink: boolean;
@@ -68,9 +72,12 @@ export interface ServerFacts {
   /** Replication slots of every kind. */
   readonly slots: readonly ServerSlot[];
   readonly replayPaused: boolean;
-  /** synchronous_standby_names of the user's own files, when this role may read them. */
+  /** The desired synchronous_standby_names from the operator's files, if this role may read them. */
   readonly syncWish: string | null;
-  /** Where the files have a mistake for which PostgreSQL takes nothing over, and which; null = none, or hidden from this role. */
+  /**
+   * The location and text of a configuration error that makes PostgreSQL ignore a reload. Null if there is
+   * none, or if this role cannot see it.
+   */
   readonly fileMistake: string | null;
   /** Ordinary connections still free. */
   readonly freeConnections: number;
@@ -108,7 +115,7 @@ const settingNames = [
   'track_activities',
 ] as const;
 
-/** `synced` is a column from 17 on. */
+/** The column `synced` exists from PostgreSQL 17 on. */
 const strandedSlot = `(pg_is_in_recovery() and slot_type = 'logical' and not active and (to_jsonb(s) ->> 'synced') is distinct from 'true')`;
 
 const factsSql = `
@@ -237,7 +244,10 @@ export async function conninfoReaders(client: pg.Client): Promise<readonly strin
   return (result?.rows ?? []).map(({ name }) => String(name));
 }
 
-/** As pgkeeper.receiver_name: values stand without quotes in pg_stat_wal_receiver, a keyword ends each. */
+/**
+ * Works like pgkeeper.receiver_name. pg_stat_wal_receiver does not quote values, so each value ends at the
+ * next keyword.
+ */
 function receiverName(conninfo: string | null): string | null {
   if (conninfo === null) return null;
   const part = (keyword: string) => new RegExp(`(?:^| )${keyword}=(.*?)(?= [a-z_]+=|$)`).exec(conninfo)?.[1];
@@ -248,13 +258,13 @@ export interface Reach {
   readonly from: string;
   readonly to: string;
   readonly reached: boolean;
-  /** Why it could not even be asked. */
+  /** The error, if `from` could not be asked at all. */
   readonly problem: string | null;
 }
 
 const pollMs = 2000;
 
-/** Asks a server, over dblink, whether it reaches the others: the same question workers ask each other. */
+/** Asks a server whether it reaches the others over dblink. The workers use the same probe. */
 export async function reachFrom(
   client: pg.Client,
   from: string,

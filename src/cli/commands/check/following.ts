@@ -1,7 +1,7 @@
 /**
- * Could every node stream from every other, were that one the master? Tried over the streaming protocol, from the node's own server and
- * with what a worker would point it there with: pg_hba.conf, passwords and ~/.pgpass need not be the same on every host, and a
- * candidate whom the others cannot follow is never promoted.
+ * Checks that every node could stream from every other. A candidate that the others cannot follow is never
+ * promoted, and pg_hba.conf, passwords and ~/.pgpass can differ between hosts. Each node's server therefore
+ * opens a replication connection with the conninfo that a worker would give it.
  */
 import type pg from 'pg';
 import { followConninfo } from '../../../core/detection/following.js';
@@ -16,19 +16,19 @@ import { openFor } from './facts.js';
 
 export interface Refusal {
   readonly from: string;
-  /** As its registered conninfo has it; '' = none. */
+  /** The host in the registered conninfo of `from`; empty if there is none. */
   readonly fromHost: string;
   readonly to: string;
   readonly user: string;
   readonly reason: string;
-  /** False: only this host was refused, with what `from` streams with. */
+  /** False if the attempt came from this host, with the credentials of `from`, and not from its host. */
   readonly isCertain: boolean;
 }
 
-/** What the tries of all nodes have shown. */
+/** The outcome of all connection attempts. */
 export interface Following {
   readonly refusals: readonly Refusal[];
-  /** Only this host could try for them, with its own password file. */
+  /** Nodes whose attempts had to be made from this host, with this host's password file. */
   readonly untold: readonly string[];
 }
 
@@ -37,7 +37,7 @@ interface Node {
   readonly observation: Observation;
 }
 
-/** `here`: the node whose server is on this host; null = none, or it cannot be told. */
+/** `here` is the node whose server runs on this host; null if there is none, or it is unknown. */
 export async function followingFindings(
   cluster: ClusterPoll,
   here: string | null,
@@ -61,7 +61,7 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   let isUntold = false;
   const { name, conninfo: own } = from.voter;
   const client = await openFor(own).catch(() => null);
-  // Who cannot be asked has a finding of its own.
+  // An unreachable node is reported elsewhere.
   if (client === null) return { refusals: [], untold: [] };
   try {
     for (const to of nodes) {
@@ -86,28 +86,36 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   return { refusals: found, untold: isUntold ? [name] : [] };
 }
 
-/** As the freeze of an election writes it, under a name that nobody takes for a standby. */
+/**
+ * The conninfo that an election would write to re-point `from`. Its application_name differs, so that the
+ * connection is not mistaken for a standby.
+ */
 function conninfoTowards(from: Node, to: Node): string {
   const { primaryConninfo } = from.observation;
   const written = followConninfo(from.voter, primaryConninfo, to.voter, '', to.observation.primaryConninfo);
   const name = { application_name: 'pgkeeper check', fallback_application_name: null };
-  // By this name of a database PostgreSQL's receiver looks into ~/.pgpass.
+  // The WAL receiver looks up ~/.pgpass under the database name "replication".
   return withKeywords(written, { ...name, connect_timeout: '2', dbname: 'replication' });
 }
 
 const askMs = 2000;
 /**
- * Silence is a matter of reachability, and a full server has refused nobody's name. A server that answers a
- * statement with an error has accepted the connection: a WAL sender takes no SQL.
+ * Failures that are not refusals. A timeout is reported under reachability, and a full server has not
+ * rejected the credentials. A server that answers a statement with an error has accepted the connection: a
+ * WAL sender takes no SQL.
  */
 const saysNothing = /no answer in time|max_wal_senders|^the server answered with an error/;
-/** As pgkeeper.connection_failure words it. */
+/** Matches the wording of pgkeeper.connection_failure. */
 const wantsPassword = /^dblink asks a role that is not superuser/;
 
-/** Why the other server refuses; null = it does not. 'untold': this role may not try it without a password. */
+/**
+ * Connects from the server of `client`. Returns the reason for a refusal, or null. Returns 'untold' if this
+ * role may not use dblink without a password.
+ */
 async function tryThere(client: pg.Client, conninfo: string): Promise<string | null> {
   try {
-    // With a bound of its own the session asks by itself; another encoding than the database's would be set by SQL, which is refused.
+    // With a statement_timeout, pgkeeper.ask connects from this session itself. client_encoding must be that
+    // of the database: any other would be set by SQL, which a WAL sender refuses.
     await queryWithDeadline(client, `set statement_timeout = ${askMs + 1000}`, [], askMs);
     const { rows } = await queryWithDeadline(
       client,
@@ -118,7 +126,7 @@ async function tryThere(client: pg.Client, conninfo: string): Promise<string | n
     const { failure } = rows[0] as { readonly failure: string | null };
     if (failure === null || saysNothing.test(failure)) return null;
     if (!wantsPassword.test(failure)) return failure;
-    // One that has a password was let in without being asked for it.
+    // If the conninfo has a password, this error means that the server let it in without asking for one.
     return keywordOf(conninfo, 'password') === undefined ? 'untold' : null;
   } catch {
     return null;
@@ -127,7 +135,7 @@ async function tryThere(client: pg.Client, conninfo: string): Promise<string | n
 
 async function tryHere(conninfo: string): Promise<string | null> {
   try {
-    // PostgreSQL's receiver has no PGPASSWORD of the one who runs this command.
+    // Ignore the operator's PGPASSWORD, because the WAL receiver would not have it.
     const options = {
       applicationName: 'pgkeeper check',
       connectTimeoutMs: askMs,
@@ -196,7 +204,7 @@ function fixOf(to: string, user: string, reason: string, group: readonly Refusal
   return `on ${names}: the user, password and TLS options of primary_conninfo must fit ${to} too`;
 }
 
-/** md5 takes passwords kept as SCRAM, too. */
+/** The method md5 also accepts passwords that are stored as SCRAM. */
 function hbaLine(user: string, host: string): string {
   const quoted = /^[a-z_][a-z0-9_]*$/.test(user) ? user : `"${user}"`;
   if (host === '' || host.startsWith('/')) return `local replication ${quoted} md5`;

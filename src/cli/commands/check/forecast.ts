@@ -5,7 +5,9 @@ import { type Forecast, forecastOf } from '../../cluster/forecast.js';
 import { missingCommitsText } from '../../cluster/missing-commits.js';
 import type { Obstacle } from '../../cluster/obstacles.js';
 
-/** Nothing good is promised of a node about which something bad was found before. */
+/**
+ * `found` are the earlier findings. A problem of the successor or the cluster suppresses the "ok" verdict.
+ */
 export function forecastFindings(cluster: ClusterPoll, found: readonly Finding[]): readonly Finding[] {
   const forecast = forecastOf(cluster);
   const own = [...obstacleFindings(forecast), ...missingCommitFindings(cluster)];

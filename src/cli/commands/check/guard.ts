@@ -1,4 +1,7 @@
-/** Is there a guard beside this master? Seen on its own host only, by a user who may read its data directory. */
+/**
+ * Checks that a guard runs beside this master. Works only on the master's host, for a user who can read the
+ * data directory.
+ */
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -15,14 +18,14 @@ export interface GuardedServer {
   readonly inRecovery: boolean;
 }
 
-/** `postmaster`: of the server asked, where that is on this host. */
+/** `postmaster` is the pid of the checked server, or null if that is not on this host. */
 export async function guardFindings(
   postmaster: number | null,
   own: GuardedServer,
   dataDirectory: string | null,
   registry: Registry,
 ): Promise<readonly Finding[]> {
-  // A lone voter has none: nobody else can be master.
+  // A single voter needs no guard, because no other node can become master.
   const isGuarded = !own.inRecovery && registry.master === own.name && registry.voters.length > 1;
   if (process.platform !== 'linux' || !isGuarded || dataDirectory === null || postmaster === null) return [];
   if (!serverProcesses(dataDirectory).some(({ pid }) => pid === postmaster))
@@ -42,7 +45,7 @@ export async function guardFindings(
   ];
 }
 
-/** Null when this user may not know. Asks for nothing but the connection. */
+/** Tests whether the guard accepts a connection, and sends nothing. Null if this user cannot find out. */
 function answers(dataDirectory: string): Promise<boolean | null> {
   if (!existsSync(join(dataDirectory, 'pgkeeper.guard'))) return Promise.resolve(false);
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** One query: the rights of deploy/grants.sql that the role of the session lacks. */
+/** One query that lists the rights from deploy/grants.sql that the session's role lacks. */
 
 /** `name: 'RIGHT, RIGHT'` as rows of (name, right). */
 function pairs(rights: Readonly<Record<string, string>>): string {
@@ -38,8 +38,8 @@ const serverFunctions = `array['pg_promote(boolean,integer)', 'pg_reload_conf()'
   'pg_stat_file(text,boolean)', 'pg_read_binary_file(text)', 'pg_read_binary_file(text,bigint,bigint,boolean)']`;
 
 /**
- * What this role lacks of all that deploy/grants.sql gives; a test takes one right after the other away and expects each to be missed.
- * PostgreSQL 15 and newer.
+ * Needs PostgreSQL 15 or newer. A test revokes each right of deploy/grants.sql in turn, and expects this
+ * query to report it.
  */
 export const missingRightsSql = `select v.missing from (
   select 'membership in ' || r.rolname, pg_has_role(r.oid, 'usage') from pg_roles r

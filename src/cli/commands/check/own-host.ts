@@ -1,14 +1,14 @@
-/** Is the server that `check` asks on this very host, where its files and processes can be looked at? */
+/** Finds out whether the checked server runs on this host, where `check` can see its files and processes. */
 import { join } from 'node:path';
 import { textOf } from '../../../process/text-of.js';
 import type { Session } from '../../connection/session.js';
 
-/** Between the two marks of one start: the server's files and its first process. */
+/** How far the start time in postmaster.pid may differ from pg_postmaster_start_time(). */
 const startSpreadS = 10;
 
 /**
- * The process id of its postmaster, null where it is elsewhere or this user may not know. The path may exist on this host while
- * the server asked is on another: the time of its start tells them apart.
+ * The postmaster's pid, or null if the server is on another host or this user cannot find out. The same path
+ * may exist on both hosts, so the start times are compared.
  */
 export async function postmasterHere({ client }: Session, dataDirectory: string): Promise<number | null> {
   const [pid = '', , started = ''] = textOf(join(dataDirectory, 'postmaster.pid')).split('\n');

@@ -1,4 +1,7 @@
-/** Do the PgBouncers that are named answer, and may they be paused? For `check` and for the rehearsal of a switchover. */
+/**
+ * Checks that each configured PgBouncer answers and can be paused. Used by `check` and by the dry run of a
+ * switchover.
+ */
 import { placeOf } from '../../../core/formats/conninfo.js';
 import { examineConsole } from '../../../postgres/pools.js';
 import type { LoadedSettings } from '../../../settings/load.js';
@@ -23,7 +26,7 @@ function pollEach(conninfos: readonly string[]): Promise<readonly PoolPoll[]> {
   );
 }
 
-/** What is wrong with the setting itself is one answer too. */
+/** An invalid setting is returned as one failed result. */
 export async function pollPools(settings: LoadedSettings): Promise<readonly PoolPoll[]> {
   const consoles = consolesOf(settings);
   return consoles.kind === 'problem'
@@ -33,7 +36,7 @@ export async function pollPools(settings: LoadedSettings): Promise<readonly Pool
 
 export async function poolFindings(settings: LoadedSettings, node: string): Promise<readonly Finding[]> {
   const consoles = consolesOf(settings);
-  // A setting that cannot be read is a problem of its own.
+  // An invalid setting is reported elsewhere.
   if (consoles.kind === 'problem') return [];
   const mend = 'a switchover fails by it: mend it, or take it out of pg_keeper.pgbouncer';
   return (await pollEach(consoles.conninfos)).map(({ ok, text }) =>

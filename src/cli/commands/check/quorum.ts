@@ -1,4 +1,4 @@
-/** Workers, witnesses and votes. Pure: a look at the cluster in, findings out. */
+/** Checks workers, witnesses and votes. Pure. */
 import { isForeign } from '../../../core/history/foreign-server.js';
 import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import { pauseOf, priorityOf } from '../../../core/model/plan.js';
@@ -56,7 +56,7 @@ function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   return found;
 }
 
-/** What was planned and not ended yet. */
+/** Reports a pause or a maintenance that has not been ended. */
 function plannedFindings({ registry }: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   if (pauseOf(registry) !== null)
@@ -84,7 +84,7 @@ function plannedFindings({ registry }: ClusterPoll): readonly Finding[] {
   return found;
 }
 
-/** Is each witness the server that was added, and does it keep the present row? */
+/** Each witness must still be the server that was added, and must store the current cluster state. */
 function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   return cluster.nodes.flatMap((node) => {
@@ -130,7 +130,10 @@ function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
   });
 }
 
-/** A copy of this cluster takes the lock from it; another cluster with the same role can read this one's conninfos. */
+/**
+ * Reports other users of a witness. A copy of this cluster competes for its vote. Another cluster with the
+ * same role can read this cluster's conninfos.
+ */
 function neighbourFindings(
   { registry }: ClusterPoll,
   witness: string,

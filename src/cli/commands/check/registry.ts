@@ -1,4 +1,7 @@
-/** Does node_info say the same as the row by which the workers decide? It does not after an edit that its trigger did not see or let through. Pure. */
+/**
+ * Checks that node_info matches the cluster state, on which the workers decide. They differ after an edit
+ * that the trigger missed or allowed. Pure.
+ */
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 

@@ -75,7 +75,7 @@ function fixLines(mend: string): readonly string[] {
   return [`          -> ${wrapped(first, indent)}`, ...commands.map((command) => indent + command)];
 }
 
-/** Those that somebody has set one a line, the others by where their value comes from. */
+/** Explicit settings get one line each. Default and derived values are grouped by their source. */
 function settingLines(settings: LoadedSettings): readonly string[] {
   const cells: (readonly (string | null)[])[] = [];
   const others = new Map<string, string[]>();

@@ -3,7 +3,7 @@
 import { type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
 
-/** All of a role without any would fill the screen. */
+/** The list is cut short, because a role without any rights would fill the screen. */
 const listedRights = 6;
 
 function listed(rights: readonly string[]): string {
@@ -15,7 +15,7 @@ interface RoleContext {
   readonly hasPassword: boolean;
 }
 
-/** Of the role the server is reached with. */
+/** Checks the role of the session that read `facts`. */
 export function roleFindings(facts: ServerFacts, context: RoleContext): readonly Finding[] {
   return [
     ...rightFindings(facts, context),

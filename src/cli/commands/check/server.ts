@@ -1,4 +1,4 @@
-/** The prerequisites of one server, each with the statement that mends it. Pure: facts in, findings out. */
+/** Checks the prerequisites of one server. Each finding comes with its fix. Pure. */
 
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { judgeSchema } from '../../../postgres/schema-version.js';
@@ -128,7 +128,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
       ];
 }
 
-/** pg_basebackup takes two; a rewind none. */
+/** pg_basebackup needs two WAL senders. pg_rewind needs none. */
 const spareSenders = 2;
 
 function senderFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
@@ -158,7 +158,10 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   ];
 }
 
-/** For one unknown name PostgreSQL leaves out everything that stands in its files, also what the workers write there. */
+/**
+ * One unknown parameter makes PostgreSQL ignore all its configuration files on a reload, including what the
+ * workers write there.
+ */
 function fileFindings(facts: ServerFacts): readonly Finding[] {
   if (facts.fileMistake === null) return [];
   const text = `${facts.fileMistake}: no reload changes anything, and the server would not start again`;
@@ -219,7 +222,7 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   return found;
 }
 
-/** What the keeper sets with ALTER SYSTEM must take effect. */
+/** The worker changes these settings with ALTER SYSTEM, so the command line must not override them. */
 const overridden = ['synchronous_standby_names', 'primary_conninfo', 'wal_retrieve_retry_interval'] as const;
 
 function overrideFindings(facts: ServerFacts): readonly Finding[] {

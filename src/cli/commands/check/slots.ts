@@ -1,4 +1,7 @@
-/** The keeper's replication slots: what they may cost each server, whether there is room for them, and which are lost. Pure: looks and facts in, findings out. */
+/**
+ * Checks the managed replication slots: how much WAL they can retain, whether max_replication_slots is
+ * enough, and which are lost. Pure.
+ */
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
@@ -12,7 +15,7 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     const server = facts.find((one) => one.name === node.voter.name);
     if (look === null || server === undefined || nodes.length < 2) return [];
     const stranded = strandedFindings(server);
-    // Settings that cannot be read have a finding of their own.
+    // Invalid settings are reported elsewhere.
     if (settingsOfNode(look, server.name).settings?.manageSlots === false)
       return [...stranded, ...slotlessFindings(cluster, server)];
     const others = nodes.map(({ voter }) => voter.name).filter((name) => name !== server.name);
@@ -26,7 +29,10 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
   });
 }
 
-/** Of a former master: nobody moves it any more, and it keeps WAL, and by hot_standby_feedback dead rows of the catalogs on the master. */
+/**
+ * Finds logical slots left over on a former master. Such a slot never advances, so it retains WAL. Through
+ * hot_standby_feedback it also retains dead catalog rows on the master.
+ */
 function strandedFindings(server: ServerFacts): readonly Finding[] {
   return server.slots
     .filter(({ stranded }) => stranded === true)
@@ -41,7 +47,10 @@ function strandedFindings(server: ServerFacts): readonly Finding[] {
     );
 }
 
-/** A slot takes one connection at a time; without one, two of the same standby count as two standbys (P42). */
+/**
+ * A slot admits one connection at a time. Without a slot, two connections of the same standby count as two
+ * standbys (P42).
+ */
 function slotlessFindings({ registry }: ClusterPoll, server: ServerFacts): readonly Finding[] {
   if (registry.syncWished < 2) return [];
   return [
@@ -68,7 +77,7 @@ function boundFindings(server: ServerFacts): readonly Finding[] {
   ];
 }
 
-/** A fresh copy of a node takes one for its time, and `clone --register` another one. */
+/** A fresh copy of a node needs one slot while it runs, and `clone --register` needs another. */
 const spareSlots = 2;
 
 function roomFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {

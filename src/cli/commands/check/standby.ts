@@ -1,4 +1,4 @@
-/** Prerequisites of a server as a standby, and of the connections that workers keep to it. Pure: facts in, findings out. */
+/** Checks the prerequisites of a standby, and that a server has enough connections for the workers. Pure. */
 
 import { type Finding, finding } from '../../cluster/finding.js';
 import { endApplyDelay } from '../../cluster/obstacles.js';
@@ -61,7 +61,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
   return found;
 }
 
-/** Sessions of each worker on a master: the kept one, LISTEN, upkeep, and short ones for probes. */
+/** A worker's sessions on the master: the permanent one, LISTEN, upkeep, and short ones for probes. */
 const sessionsPerWorker = 4;
 
 export function connectionFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {

@@ -1,4 +1,4 @@
-/** Does a commit wait for as many standbys as it should? Pure: a look at the cluster in, findings out. */
+/** Checks that commits wait for as many standbys as they should. Pure. */
 
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import type { Registry } from '../../../core/model/types.js';
@@ -80,7 +80,10 @@ function setNames(names: string): string {
   return `in postgresql.conf on every server: synchronous_standby_names = '${literal}'; then SELECT pg_reload_conf();`;
 }
 
-/** Names that the server goes by, and the registry does not yet, are a wish all the same. */
+/**
+ * Sync also counts as on if the master has a synchronous_standby_names that the cluster state does not record
+ * yet.
+ */
 function isLeftOff(cluster: ClusterPoll): boolean {
   const { registry, nodes } = cluster;
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;

@@ -1,7 +1,7 @@
 /**
- * Can the workers tell the nodes apart by what a server shows: whom a standby streams from (I12) and, without synchronous replication, when
- * the master's worker last spoke there (I21)?
- * Pure: a look and facts in, findings out.
+ * Checks that the workers can tell the nodes apart in a server's statistics views. They must see which node a
+ * standby streams from (I12). Without synchronous replication they must also see the last contact of the
+ * master's worker (I21). Pure.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { addressOf } from '../../../core/detection/suspicion.js';

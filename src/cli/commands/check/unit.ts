@@ -1,6 +1,7 @@
 /**
- * Does the systemd unit of this server run `pgkeeper fence-after-boot` before it? Without that a master whose host lost power is
- * writable at boot until its worker runs. Seen on its own host only, where systemd and the server's user say enough.
+ * Checks that the server's systemd unit runs `pgkeeper fence-after-boot` first. Otherwise a master whose host
+ * lost power is writable after the boot, until its worker runs. Works only on the server's host, and only if
+ * this user can see the unit and the postmaster.
  */
 import { existsSync } from 'node:fs';
 import type { Registry } from '../../../core/model/types.js';
@@ -12,14 +13,14 @@ import { shippedFile } from '../../terminal/version.js';
 
 const answerBoundMs = 3000;
 
-/** `postmaster`: of the server asked, where that is on this host. */
+/** `postmaster` is the pid of the checked server, or null if that is not on this host. */
 export async function unitFindings(
   postmaster: number | null,
   name: string,
   dataDirectory: string | null,
   registry: Registry,
 ): Promise<readonly Finding[]> {
-  // A lone voter has nobody who could have taken its place.
+  // A single voter cannot have been replaced.
   const isKept = registry.nodes.some((node) => node.name === name) && registry.voters.length > 1;
   if (process.platform !== 'linux' || !isKept || dataDirectory === null) return [];
   if (postmaster === null || !existsSync('/run/systemd/system')) return [];
@@ -27,18 +28,18 @@ export async function unitFindings(
   return unit === null ? [] : [judgeUnit(name, dataDirectory, unit)];
 }
 
-/** As systemd has it in memory: a file that was changed since counts after daemon-reload. */
+/** A unit as systemd has loaded it. A changed unit file counts only after daemon-reload. */
 export interface ServerUnit {
   readonly name: string;
-  /** 0 = it runs nothing. */
+  /** 0 if the unit is not running. */
   readonly mainPid: number;
-  /** All that it runs to start the server, one a line, with how it ended last. */
+  /** The commands that start the server, one per line, each with its last exit status. */
   readonly commands: string;
 }
 
 /**
- * The unit whose main process is the postmaster. Where that was started by somebody else (its worker, a session) it is in a unit
- * that says nothing of a boot; systemd starts it by Debian's then.
+ * The unit whose main process is the postmaster. A postmaster started by its worker or from a shell belongs
+ * to some other unit, which does not start it at boot. Debian's unit is used in that case.
  */
 async function unitOf(postmaster: number, dataDirectory: string): Promise<ServerUnit | null> {
   const around = unitInCgroup(textOf(`/proc/${postmaster}/cgroup`));
@@ -70,7 +71,7 @@ async function show(unit: string): Promise<ServerUnit | null> {
   return ok ? shownUnit(unit, output) : null;
 }
 
-/** What `systemctl show` printed; null for a unit that there is not. */
+/** Parses the output of `systemctl show`. Null if the unit does not exist. */
 export function shownUnit(name: string, shown: string): ServerUnit | null {
   const valuesOf = (key: string) =>
     shown.split('\n').flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));

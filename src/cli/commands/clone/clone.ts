@@ -1,6 +1,6 @@
 /**
- * `pgkeeper clone`: makes this host's data directory a standby of a running server. Source and target are judged first
- * (preparation.ts); what is replaced is only moved aside, and only when the copy is whole.
+ * `pgkeeper clone`: makes a local data directory a standby of a running server. preparation.ts checks the
+ * source and the target first. Old data is moved aside, and only after the copy is complete.
  */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +39,7 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
       `copying ${host}:${port} (${formatBytes(source.bytes) ?? 'size unknown'}) to ${target.dataDirectory}`,
     );
     const outcome = await copy(source, target, { ...plan, name, binDirectory }, display);
-    // The copy is whole: whether its server starts is another matter, and then this has been said.
+    // Report the old data now, because starting the server may still fail.
     const old = keepOrRemove(outcome.old, options.removeOld === true);
     if (old !== null) say(`what was there before is in ${old}; remove it when you do not need it any more`);
     const registered = options.register
@@ -97,7 +97,7 @@ async function copy(
   }
 }
 
-/** True when this command made it, and takes it back when the copy fails. */
+/** Creates the slot if it is missing. True if it did, so that the caller drops it after a failed copy. */
 async function makesSlot(conninfo: string, slot: string): Promise<boolean> {
   return onSource(conninfo, async (query) => {
     const [found] = await query(`select active from pg_replication_slots where slot_name = $1`, [slot]);
@@ -130,7 +130,7 @@ async function onSource<T>(conninfo: string, work: (query: Query) => Promise<T>)
   );
 }
 
-/** What makes a copy a standby of its source, under its own name. */
+/** Configures the copy as a standby with its own node name. */
 function makeStandby(folder: string, source: CloneSource, target: CloneTarget, plan: CopyPlan): void {
   const autoConf = join(folder, 'postgresql.auto.conf');
   const copied = existsSync(autoConf) ? readConfigurationFile(autoConf).entries : [];
@@ -138,7 +138,7 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
   changeConfiguration(autoConf, {
     primary_conninfo: primaryConninfo(source.conninfo, upstreamOf(source, plan.slot), plan.name),
     primary_slot_name: plan.slot,
-    // What a keeper had set on the source for itself.
+    // Remove the settings that the source's worker made for the source.
     'pg_keeper.fenced': null,
     'pg_keeper.diverged': null,
     ...withoutRecoveryTarget(folder),
@@ -150,7 +150,8 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
     ...plan.settings,
   });
   if (!isOldNode(source, target)) rmSync(join(folder, 'pgkeeper.guard'), { force: true });
-  // By this pg_ctl and the worker find programs and configuration, before the first start too.
+  // pg_ctl and the worker find the programs and the configuration through postmaster.opts. They need it
+  // before the first start too.
   const { dataDirectory, configFile } = target;
   const config = configFile === null ? '' : ` "-c" "config_file=${configFile}"`;
   replaceFile(

@@ -1,4 +1,4 @@
-/** How far a copy is, on stderr: a bar that moves on a terminal, now and then a line elsewhere. */
+/** Shows the progress of a copy on stderr: a bar on a terminal, and otherwise a line at intervals. */
 import type { CopyProgress } from '../../../process/copy/fill-options.js';
 import { formatBytes, say } from '../../terminal/output.js';
 
@@ -28,7 +28,7 @@ export class CopyDisplay {
     this.#isDrawn = true;
   }
 
-  /** The line that is being drawn is over. */
+  /** Ends the line of the progress bar. */
   end(): void {
     if (this.#isDrawn) process.stderr.write('\n');
     this.#isDrawn = false;

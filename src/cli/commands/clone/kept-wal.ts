@@ -1,7 +1,8 @@
 /**
- * `pgkeeper clone --register`: the WAL that the new standby will ask for. It first replays all that was written during the copy, maybe
- * for hours, and streams only then; pg_basebackup has let go of that WAL by then. So a session on the server that it will stream from
- * holds a temporary slot meanwhile: it goes with the session, whatever becomes of this command.
+ * `pgkeeper clone --register`: retains the WAL that the new standby will need. The standby first replays
+ * everything written during the copy, which can take hours, and streams only then. By that time pg_basebackup
+ * has released its slot. A session on the upstream server therefore holds a temporary slot, which disappears
+ * with the session however this command ends.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,11 +19,11 @@ import { say } from '../../terminal/output.js';
 import { refused } from './target.js';
 
 const boundMs = 10_000;
-/** The slot follows the copy, so that the disk there holds no more than it must. */
+/** The slot advances with the copy, so that the upstream server retains no more WAL than necessary. */
 const maintainEveryMs = 5000;
 
 const makeSql = `select pg_create_physical_replication_slot('pgkeeper_clone_' || pg_backend_pid(), true, true)`;
-/** An error would end the slot: nothing is moved back. */
+/** Never moves the slot backwards: that is an error, and an error drops a temporary slot. */
 const moveSql = `select pg_replication_slot_advance(slot_name, $1::pg_lsn) from pg_replication_slots
   where slot_name = 'pgkeeper_clone_' || pg_backend_pid() and restart_lsn < $1::pg_lsn`;
 
@@ -30,7 +31,7 @@ export class KeptWal {
   readonly #upstream: string;
   readonly #dataDirectory: string;
   readonly #session = new KeptSession('pgkeeper clone');
-  /** Whose session has the slot. */
+  /** The client whose session owns the slot. */
   #holder: pg.Client | null = null;
   #timer: NodeJS.Timeout | undefined;
   #ended = false;
@@ -41,7 +42,7 @@ export class KeptWal {
     this.#dataDirectory = dataDirectory;
   }
 
-  /** From now on until `end`. */
+  /** Retains WAL until `end` is called. */
   static async on(upstream: string, dataDirectory: string): Promise<KeptWal> {
     const kept = new KeptWal(upstream, dataDirectory);
     try {
@@ -104,14 +105,14 @@ export class KeptWal {
 
 const nowhere = 0n as Lsn;
 
-/** Where the last segment begins that a copy under way has; a standby asks for that one again. */
+/** The start of the last WAL segment in the running copy. The standby will request that segment again. */
 function copiedTo(dataDirectory: string): Lsn {
   const folders = [copyFolderOf(dataDirectory), join(dataDirectory, insideCopy)];
   try {
     const copy = folders.find((folder) => existsSync(join(folder, 'pg_wal')));
     return (copy === undefined ? undefined : writtenSegments(copy).at(-1)?.start) ?? nowhere;
   } catch {
-    // It has just taken its place.
+    // The copy has just been moved into place.
     return nowhere;
   }
 }

@@ -10,9 +10,9 @@ import { refused } from './target.js';
 export interface SourceSetting<T> {
   readonly name: string;
   readonly value: T;
-  /** PostgreSQL's own. */
+  /** PostgreSQL's built-in default. */
   readonly initial: T;
-  /** It stands in the source's postgresql.auto.conf, which is copied with the data. */
+  /** The value is in the source's postgresql.auto.conf, which is copied with the data. */
   readonly copied: boolean;
 }
 
@@ -23,7 +23,7 @@ export interface CopyConfiguration {
   readonly target: Pick<CloneTarget, 'dataDirectory' | 'entries'>;
   /** What --set puts into postgresql.auto.conf. */
   readonly set: Readonly<Record<string, string>>;
-  /** The configuration that is here stays, and that of the source does not come along. */
+  /** The local configuration is kept, and the source's is not copied. */
   readonly keeps: boolean;
 }
 
@@ -36,7 +36,7 @@ function valueOnCopy<T>(
   return set[name] ?? (comesAlong ? String(value) : (lastValue(target.entries, name) ?? String(initial)));
 }
 
-/** A standby must have as much of these as its master. */
+/** A standby needs at least the master's value for each of these limits. */
 export function refuseLowLimits(limits: readonly Limit[], copy: CopyConfiguration): void {
   const low = limits.flatMap((limit) => {
     const { name, value } = limit;
@@ -53,7 +53,10 @@ export function refuseLowLimits(limits: readonly Limit[], copy: CopyConfiguratio
 const everywhere: ReadonlySet<string> = new Set(['*', '0.0.0.0', '::']);
 const isLoopback = (host: string) => host === 'localhost' || host === '::1' || host.startsWith('127.');
 
-/** `address`: of this host, as the source sees it; null = not known. A name may lead anywhere and is believed. */
+/**
+ * Refuses a listen_addresses under which the other nodes could not reach the copy. `address` is this host as
+ * the source sees it, or null if unknown. Host names are accepted without being resolved.
+ */
 export function refuseDeafCopy(
   listening: SourceSetting<string>,
   address: string | null,

@@ -1,4 +1,4 @@
-/** `pgkeeper clone`: under which names a copy would pass for another server. */
+/** `pgkeeper clone`: refuses a node name under which the copy would be mistaken for another server. */
 import type pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/connect.js';
@@ -13,16 +13,17 @@ from pgkeeper.cluster_state c left join pgkeeper.node_info n on n.name = c.maste
 where (c.nodes || c.voters) @> jsonb_build_array(jsonb_build_object('name', $1::text))`;
 
 /**
- * A node counts by its name as having what it has confirmed: commits, and the rows that say who has them. A standby that is copied may lack both,
- * and its own row does not tell; with the master gone the two would elect one of them, and commits be lost without anybody having accepted that.
- * Null = nothing against it.
+ * Refuses to copy a standby under a registered name while there is no master. A node is trusted by its name
+ * to have what it confirmed: commits, and the cluster states that say who has them. The copied standby may
+ * lack both, and its own cluster state does not show that. The two could then elect one of themselves, and
+ * lose commits without an operator's consent. Returns null if there is no objection.
  */
 export async function falseNameProblem(standby: pg.Client, name: string): Promise<CommandFailure | null> {
   const found = await standby
     .query<{ name: string; conninfo: string | null; is_master: boolean }>(countsSql, [name])
     .catch(() => null);
   const master = found?.rows[0];
-  // No registry, or one that this role may not read.
+  // No row is found if there is no registry, or if this role may not read it.
   if (master === undefined || (master.conninfo !== null && (await takesWrites(master.conninfo)))) return null;
   const what = master.is_master ? 'was the last master' : 'is a node';
   return refused(
@@ -37,13 +38,14 @@ export async function falseNameProblem(standby: pg.Client, name: string): Promis
 /** Where the new server will be. */
 interface Place {
   readonly port: string | undefined;
-  /** How others reach it, as the command line says. */
+  /** The value of --conninfo: how the other nodes reach it. */
   readonly conninfo: string | undefined;
 }
 
 /**
- * What a copy acknowledges counts for the node whose name it has. That one may be away only, and come back without it. Null = the name is free,
- * or it is that node, made anew.
+ * Refuses the name of a node that is registered at another address. The copy's acknowledgements would count
+ * for that node, which may only be down and come back without those commits. Returns null if the name is
+ * free, or if the copy replaces that very node.
  */
 export async function takenNameProblem(
   source: pg.Client,

@@ -1,4 +1,4 @@
-/** What `pgkeeper clone` is called with. */
+/** The options of `pgkeeper clone`. */
 export interface CloneOptions {
   readonly from: string;
   readonly dataDirectory: string;

@@ -1,6 +1,6 @@
 /**
- * `pgkeeper clone`, before the first byte: the command line, the place and the source are judged, and everything that stands
- * against the copy is told together.
+ * `pgkeeper clone`: checks the command line, the target and the source before anything is copied. All failed
+ * preconditions are reported together.
  */
 
 import { existsSync } from 'node:fs';
@@ -84,7 +84,7 @@ export async function prepareClone(options: CloneOptions): Promise<PreparedClone
   }
 }
 
-/** Source and place together. Where PostgreSQL's programs are. */
+/** The checks that need both source and target. Returns the directory of PostgreSQL's programs. */
 async function judge(
   source: CloneSource,
   target: CloneTarget,
@@ -139,7 +139,10 @@ async function planOf(options: CloneOptions, found: Refusals): Promise<Plan> {
   };
 }
 
-/** On Debian no configuration comes along with the data, and of what is in the data directory here only an old node's is kept. */
+/**
+ * The copy needs a configuration. A Debian source has none in its data directory. A configuration inside the
+ * target's data directory is kept only if the target was a node of this cluster.
+ */
 function refuseMissingConfiguration(source: CloneSource, target: CloneTarget): void {
   const inside = join(target.dataDirectory, 'postgresql.conf');
   const hasOwn = target.configFile !== null || (isOldNode(source, target) && existsSync(inside));

@@ -1,4 +1,7 @@
-/** `pgkeeper clone --register`: starts the new standby, waits until it streams, registers it on the master and waits for its vote. */
+/**
+ * `pgkeeper clone --register`: starts the new standby, waits until it streams, registers it on the master,
+ * and waits for its vote.
+ */
 import { join } from 'node:path';
 import type pg from 'pg';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
@@ -37,14 +40,14 @@ export interface Registered {
 }
 
 interface Intent {
-  /** With the source. */
+  /** A session on the source. */
   readonly session: Session;
   readonly source: CloneSource;
   readonly name: string | null;
   readonly options: CloneOptions;
 }
 
-/** What would fail after the copy, as far as it is known before. */
+/** Finds, before the copy, what would make the registration fail after it. */
 export async function findRegistrationTrouble(
   { session, source, name, options }: Intent,
   found: Refusals,
@@ -61,7 +64,7 @@ export async function findRegistrationTrouble(
   if (registry === null) return;
   if (conninfo !== undefined && registry.own !== null && conninfo !== registry.own)
     found.add(otherConninfo(name ?? ''));
-  // Over a socket the source sees no address.
+  // Over a Unix socket the source cannot see this host's address.
   const isLocal = targetOf(session.conninfo).host.startsWith('/');
   if (conninfo === undefined && registry.own === null && isLocal) found.add(unknownAddress());
   if (source.inRecovery && registry.own === null && typeof options.slot === 'string')
@@ -92,10 +95,10 @@ function unknownAddress(): CommandFailure {
   ]);
 }
 
-/** A standby that is still replaying then goes on. */
+/** A standby that is still replaying after this time is left running. */
 const startBoundMs = 60_000;
 
-/** With sessions of its own: the copy may have taken hours. */
+/** Opens new sessions, because the copy may have taken hours. */
 export async function registerClone(request: RegisterRequest): Promise<Registered> {
   const { name, source, options, target } = request;
   const timeoutMs = timeoutOf(options);
@@ -107,7 +110,7 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   const conninfo = options.conninfo ?? registry.own ?? conninfoFrom(registry, address, target);
   if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
   return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async ({ client }) => {
-    // Made anew under its old name: it still is a node.
+    // A node that was rebuilt under its old name is still registered.
     if (registry.own === null)
       await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
     return registeredAs(name, await waitForVote(client, name, true, timeoutMs), options.timeout);
@@ -133,7 +136,10 @@ function registeredAs(name: string, waited: Waited, timeout: string): Registered
   };
 }
 
-/** Somebody else may have become master while a standby was copied. Returns whom the copy follows. */
+/**
+ * Points the copy at the current master, which may have changed while a standby was copied. Returns the
+ * conninfo of the upstream server.
+ */
 async function followPresentMaster({ source, slot, name, target }: RegisterRequest): Promise<string> {
   const before = upstreamOf(source, slot);
   if (!source.inRecovery || slot !== null) return before;
@@ -147,7 +153,7 @@ async function followPresentMaster({ source, slot, name, target }: RegisterReque
   return masterConninfo;
 }
 
-/** From where it streams; null = over a socket. */
+/** Waits until the standby streams, and returns its client address. Null over a Unix socket. */
 async function addressOf(
   { name, target }: RegisterRequest,
   upstream: string,
@@ -180,7 +186,7 @@ function start({ target, binDirectory }: RegisterRequest): Promise<void> {
 
 interface RegistryPoll {
   readonly masterConninfo: string;
-  /** Of the new standby, where its name is registered already. */
+  /** The conninfo of the new standby, if its name is already registered. */
   readonly own: string | null;
 }
 
@@ -208,7 +214,7 @@ async function registryOf(client: pg.Client, name: string): Promise<RegistryPoll
   return { masterConninfo: row.conninfo, own: rows.find((one) => one.name === name)?.conninfo ?? null };
 }
 
-/** As the master is reached, with this node's address in its place. */
+/** The master's conninfo, with this node's host and port substituted. */
 function conninfoFrom({ masterConninfo }: RegistryPoll, address: string | null, target: CloneTarget): string {
   const directory = readDataDirectory(target.dataDirectory);
   const port = keywordOf(typeof directory === 'string' ? '' : localConninfo(directory), 'port');

@@ -1,4 +1,4 @@
-/** `pgkeeper clone`: the server to copy. Everything that would break the copy or the standby is found before the first byte. */
+/** `pgkeeper clone`: examines the source server for anything that would break the copy or the standby. */
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { queryWithDeadline, targetOf, withClient } from '../../../postgres/connect.js';
@@ -18,23 +18,32 @@ export interface CloneSource {
   readonly major: number;
   readonly systemIdentifier: string;
   readonly inRecovery: boolean;
-  /** Of a standby: conninfo of the master that its registry names, which the copy is to follow; null = none, or not to be seen. */
+  /**
+   * If the source is a standby: the conninfo of the master in its registry, which the copy will follow. Null
+   * if there is none, or if it cannot be read.
+   */
   readonly master: string | null;
-  /** Outside its data directory, or not to be seen: null. */
+  /** Whether postgresql.conf is inside the data directory. Null if this role cannot see the paths. */
   readonly configInside: boolean | null;
   readonly bytes: number | null;
   readonly limits: readonly Limit[];
   readonly listening: SourceSetting<string>;
-  /** Of this host, as the source sees it; null = over a socket. */
+  /** This host's address as the source sees it. Null over a Unix socket. */
   readonly ownAddress: string | null;
 }
 
-/** A node streams from the master, whichever server was copied; by a slot of the user's own from the server that has it. */
+/**
+ * The copy streams from the master, whichever server was copied. With --slot it streams from the source,
+ * which has that slot.
+ */
 export function upstreamOf({ conninfo, master }: CloneSource, slot: string | null): string {
   return slot === null && master !== null ? master : conninfo;
 }
 
-/** With the copied server's credentials, and its password from the environment. */
+/**
+ * Combines the address of `upstream` with the credentials for the source, including a password from the
+ * environment.
+ */
 export function primaryConninfo(conninfo: string, upstream: string, name: string): string {
   const { user } = targetOf(conninfo);
   const { host, port } = targetOf(upstream);
@@ -53,7 +62,10 @@ export function isOldNode({ systemIdentifier }: CloneSource, target: CloneTarget
   return target.systemIdentifier === systemIdentifier;
 }
 
-/** A node of this cluster that is made anew keeps its port and its rules; another server's are of no use. */
+/**
+ * A configuration outside the data directory is always kept. So is that of a rebuilt node of this cluster,
+ * for its port and pg_hba.conf. That of an unrelated server is discarded.
+ */
 export function keepsConfiguration(source: CloneSource, target: CloneTarget): boolean {
   return target.configFile !== null || isOldNode(source, target);
 }
@@ -100,7 +112,10 @@ const boundMs = 10_000;
 /** pg_basebackup takes one connection for the files and one for the WAL. */
 const sendersOfCopy = 2;
 
-/** The databases' names may differ from the user's: without one the copy needs none, and the questions take postgres. */
+/**
+ * Defaults the database to postgres, because none may be named after the user. Only the preliminary queries
+ * need a database; the copy does not.
+ */
 export function withDatabase(conninfo: string): string {
   return conninfo.includes('dbname') || process.env['PGDATABASE'] || conninfo.includes('://')
     ? conninfo
@@ -111,7 +126,7 @@ export function slotInUse(slot: string): CommandFailure {
   return refused(`the slot "${slot}" is in use there`, ['Give another one with --slot.']);
 }
 
-/** Of no use where something was found against it. */
+/** Adds failed preconditions to `found`. The result must not be used if there are any. */
 export async function cloneSource(
   { client, conninfo }: Session,
   name: string | null,
@@ -145,7 +160,7 @@ export async function cloneSource(
   };
 }
 
-/** May that server be copied by this role, as far as settings and rights tell? */
+/** True if the source's settings and the role's rights allow a copy. */
 function refuseRights(facts: Facts, found: Refusals): boolean {
   const before = found.count;
   if (!facts.may)
@@ -168,7 +183,7 @@ function refuseRights(facts: Facts, found: Refusals): boolean {
   return found.count === before;
 }
 
-/** Over the connection that the copy will use: pg_hba.conf has rules of its own for it. */
+/** Reads the system identifier over a replication connection, which pg_hba.conf treats separately. */
 async function identify(conninfo: string, user: string): Promise<string> {
   try {
     return await withClient(

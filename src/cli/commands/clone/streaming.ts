@@ -1,4 +1,7 @@
-/** `pgkeeper clone --register`: the wait until the new standby streams. It replays what was written during the copy first, however long that takes. */
+/**
+ * `pgkeeper clone --register`: waits until the new standby streams. It first replays what was written during
+ * the copy, however long that takes.
+ */
 import { queryWithDeadline } from '../../../postgres/connect.js';
 import type { KeptSession } from '../../../postgres/kept-session.js';
 import { serverProcesses } from '../../../process/processes.js';
@@ -9,13 +12,13 @@ const boundMs = 10_000;
 const pollMs = 100;
 
 export interface Stream {
-  /** Where it comes from; null = over a socket. */
+  /** The standby's client address. Null over a Unix socket. */
   readonly address: string | null;
 }
 
 export interface Streaming extends Patience {
   readonly name: string;
-  /** Null = it does not stream yet. */
+  /** Returns null while the standby does not stream. */
   readonly look: () => Promise<Stream | null>;
 }
 
@@ -27,14 +30,17 @@ export async function untilStreaming({ name, look, ...patience }: Streaming): Pr
   ]);
 }
 
-/** The segment that is being replayed is in the title of the startup process; the server itself takes no questions yet. */
+/**
+ * The title of the startup process, which names the segment being replayed. It shows progress while the
+ * server does not accept connections yet.
+ */
 export function replayOf(dataDirectory: string): string {
   return (
     serverProcesses(dataDirectory).find(({ title }) => /^postgres: .*\bstartup\b/.test(title))?.title ?? ''
   );
 }
 
-/** The server it streams from may be away for a moment in all that time. */
+/** Ignores errors, because the upstream server may be briefly unreachable during the long wait. */
 export async function streamOn(session: KeptSession, upstream: string, name: string): Promise<Stream | null> {
   const sql = `select host(client_addr) as address from pg_stat_replication where application_name = $1 and state = 'streaming'`;
   try {

@@ -1,6 +1,6 @@
 /**
- * `pgkeeper clone`: the place where the standby is to be. Whose it is, what is there already, where its configuration and
- * PostgreSQL's programs are; and every reason not to touch it.
+ * `pgkeeper clone`: examines the target directory. Finds its owner, its contents, its configuration and
+ * PostgreSQL's programs, and every reason to leave it untouched.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -20,12 +20,12 @@ import type { Refusals } from '../../terminal/refusals.js';
 
 export interface CloneTarget {
   readonly dataDirectory: string;
-  /** Outside the data directory, as Debian has it; null = inside. */
+  /** The path of a postgresql.conf outside the data directory, as on Debian. Null if it is inside. */
   readonly configFile: string | null;
-  /** Of whatever configuration there is already. */
+  /** The entries of the existing configuration, if any. */
   readonly entries: readonly FileEntry[];
   readonly isEmpty: boolean;
-  /** Of what is there; null where that is no server's data. */
+  /** Null if the directory holds no PostgreSQL data. */
   readonly systemIdentifier: string | null;
 }
 
@@ -81,7 +81,10 @@ export interface Permission {
   readonly removeOld?: boolean;
 }
 
-/** Finds what stands against it. From here on no worker can start there until this process ends. What is worth saying is given back. */
+/**
+ * Adds the target's failed preconditions to `found`, and returns notes for the operator. Also locks the
+ * directory, so that no worker can start there until this process ends.
+ */
 export async function claimTarget(
   target: CloneTarget,
   permission: Permission,
@@ -116,7 +119,7 @@ export async function claimTarget(
 }
 
 function refuseOldData(dataDirectory: string, permission: Permission, found: Refusals): void {
-  // A slip of the keyboard must not cost a home directory.
+  // A typo in -D must not wipe a home directory.
   if (!existsSync(join(dataDirectory, 'PG_VERSION')))
     return found.add(
       refused(
@@ -156,7 +159,7 @@ function refuseOwner(dataDirectory: string): true {
   return true;
 }
 
-/** Where the programs of that major version are. */
+/** Finds the directory with the programs of PostgreSQL `major`. */
 export function programsFor(target: CloneTarget, given: string | undefined, major: number): string {
   const asked = given ?? lastValue(target.entries, 'pg_keeper.bin_directory');
   if (asked !== undefined && asked !== '') {
@@ -179,7 +182,7 @@ export function programsFor(target: CloneTarget, given: string | undefined, majo
   return fit.binDirectory;
 }
 
-/** Refused only where it cannot go well: the old data go first where they cannot be kept. */
+/** Checks the free space only if the old data is kept. Otherwise it is removed first, which frees room. */
 export function refuseFullDisk({ dataDirectory }: CloneTarget, neededBytes: number | null): void {
   const lack = canReplace(dataDirectory) ? lackOfRoom(dataDirectory, neededBytes) : null;
   if (lack !== null) throw refused(lack, ['Make room first; the copy is made beside what is there.']);

@@ -1,4 +1,4 @@
-/** `pgkeeper rejoin`: what the two servers show of their past, and when the one streams from the other. */
+/** `pgkeeper rejoin`: polls both servers for their history, and waits until the local one streams. */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -25,7 +25,7 @@ const pollMs = 200;
 async function look(client: pg.Client): Promise<Past> {
   const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askBoundMs);
   const observation = await ask(true).catch((error: unknown) => {
-    // Not installed, or no right to read it.
+    // The registry is not installed, or this role may not read it.
     const { code } = error as { readonly code?: string };
     if (code === '42P01' || code === '3F000' || code === '42501') return ask(false);
     throw error;
@@ -40,7 +40,7 @@ async function look(client: pg.Client): Promise<Past> {
   return { observation, major };
 }
 
-/** A CommandFailure with the exit code for it where that server does not answer. */
+/** Throws a CommandFailure with the matching exit code if the server does not answer. */
 export async function pollSource(source: string): Promise<Past> {
   const { client } = await connect(source);
   try {
@@ -50,7 +50,7 @@ export async function pollSource(source: string): Promise<Past> {
   }
 }
 
-/** It lets nobody in yet, and by its files it can only be a standby that follows nobody. */
+/** True if the server is still starting up, and its files say that it is fenced. */
 export async function comesUpFenced(conninfo: string, dataDirectory: string): Promise<boolean> {
   const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
   if (lastValue(entries, 'pg_keeper.fenced') !== 'on') return false;
@@ -70,7 +70,7 @@ export interface OwnServer extends Patience {
   readonly conninfo: string;
 }
 
-/** The own server, as soon as it has replayed all it has, which may take hours. */
+/** Polls the local server until it has replayed all its WAL, which may take hours. */
 export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Past> {
   let last = 'no answer';
   const past = await whileItGetsOn(patience, pollMs, async () => {
@@ -98,7 +98,7 @@ export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Pas
   );
 }
 
-/** A standby that receives what this master writes, on its history: nothing about it is to be mended. */
+/** True if the local server already streams from this master and shares its history. */
 export function isInPlace(ours: Observation, theirs: Observation): boolean {
   return (
     ours.inRecovery &&
@@ -131,7 +131,10 @@ export async function streamsUnder(source: string, name: string, boundMs: number
   }
 }
 
-/** Of a server that streams again. A registry that cannot be read says nothing against its node. */
+/**
+ * The advice to print once the server streams again. Without a readable registry, the node is assumed to be
+ * registered.
+ */
 export function nextStep(name: string, registry: Registry | null): string {
   if (registry === null || registry.nodes.some((node) => node.name === name)) return 'start its worker now';
   return `${name} is no node of this cluster any more. To add it, on the master: pgkeeper add-node ${name} CONNINFO. Then start its worker`;

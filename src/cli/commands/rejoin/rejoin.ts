@@ -1,6 +1,6 @@
 /**
- * `pgkeeper rejoin`: by hand what a worker does by itself when another node is master. The server is started once, fenced,
- * to replay its WAL and to show its history; then it is rewound or copied and follows the master.
+ * `pgkeeper rejoin`: does by hand what a worker does when another node is master. The server is started once,
+ * fenced, to replay its WAL and show its history. Then it is rewound or copied, and follows the master.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -98,14 +98,17 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   return exitCodes.done;
 }
 
-/** The master that it streams from already, where nothing speaks against it. A restart would only cut its readers' sessions. */
+/**
+ * The master's conninfo, if the local server already streams from it correctly. A restart would then only
+ * disconnect its readers.
+ */
 async function streamingFrom(
   settings: Settings,
   dataDirectory: string,
   options: RejoinOptions,
 ): Promise<string | null> {
   if (serverProcesses(dataDirectory).length === 0 || readUnfinished(dataDirectory) !== null) return null;
-  // Whatever cannot be found out here is told by the steps that come then.
+  // Errors are ignored here, because the later steps report them.
   try {
     const source = await sourceOf(settings, dataDirectory, options);
     const [ours, theirs] = await Promise.all([pollSource(settings.ownConninfo), pollSource(source)]);
@@ -125,7 +128,7 @@ function nothingToDo(node: string, source: string, options: RejoinOptions): Exit
   return exitCodes.done;
 }
 
-/** As a worker would. That the node is back matters more than that it is told. */
+/** Records the events on the master, as a worker would. A failure here does not fail the rejoin. */
 async function tellMaster(
   source: string,
   node: string,
@@ -148,7 +151,7 @@ function lostSentence({ from, to, commits, folder, why }: LostWal): string {
   return folder === null ? `${what}; its WAL is not kept: ${why}` : `${what}; its WAL is kept in ${folder}`;
 }
 
-/** Whoever takes writes may be the master: people decide that, not this command. */
+/** Refuses a server that accepts writes. It may be the master, and only an operator can decide that. */
 async function refuseWritable(settings: Settings, dataDirectory: string): Promise<void> {
   if (serverProcesses(dataDirectory).length === 0) return;
   // An earlier run of this command has started it.
@@ -165,7 +168,7 @@ async function refuseWritable(settings: Settings, dataDirectory: string): Promis
 }
 
 async function sourceOf(settings: Settings, dataDirectory: string, options: RejoinOptions): Promise<string> {
-  // Of several hosts, the one that answered and meets target_session_attrs.
+  // With several hosts in --from, this picks the one that answers and meets target_session_attrs.
   if (options.from !== undefined)
     return withSession(typedConninfo(options.from), async ({ conninfo }) => conninfo);
   try {
@@ -253,7 +256,10 @@ async function bringBack(
   }
 }
 
-/** Crash recovery, and the question whether the last timeline only has the same number: pg_rewind would not see that. */
+/**
+ * Runs crash recovery, then finds out whether the two timelines share a number but not their history.
+ * pg_rewind would not notice that.
+ */
 async function isOnOtherHistory(
   control: ServerControl,
   settings: Settings,
@@ -268,20 +274,21 @@ async function isOnOtherHistory(
   }
   const dataDirectory = settings.dataDirectory ?? '';
   const { observation: ours } = await ownPast({
-    // Where it listens is certain only now.
+    // The server's address is certain only after it has started.
     conninfo: conninfoOfServer(readDataDirectory(dataDirectory), settings.ownConninfo),
     progress: () => replayOf(dataDirectory),
     timeoutMs,
   });
-  // Asked after it: what streams from there is never ahead of it then.
+  // Poll the source last, so that a standby that streams from it never appears to be ahead.
   const { observation: theirs } = await pollSource(source);
-  // A master that kept its place has no ballot of that epoch, nor has who streamed from it all the while.
+  // Compare the epochs as well as the ballot. A master that was re-elected has no ballot of that epoch, and
+  // neither has a standby that streamed from it throughout.
   const [own, other] = [ours.registry?.epoch ?? 0, theirs.registry?.epoch ?? Number.POSITIVE_INFINITY];
   if (own > other) throw refused(`this node has epoch ${own}, and that server is master of epoch ${other}`);
   return isOtherHistory(ours, theirs) || isAhead(ours, theirs);
 }
 
-/** Without a registry the positions are all there is. */
+/** Without a registry, only the WAL positions can reveal a divergence. */
 function isAhead(ours: Observation, theirs: Observation): boolean {
   const isUnknown = ours.registry === null || theirs.registry === null;
   return isUnknown && ours.timeline === theirs.timeline && ours.received > theirs.received;
