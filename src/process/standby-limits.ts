@@ -3,6 +3,7 @@
  * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old
  * value.
  */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Note } from '../core/model/reasons.js';
 import { parseInteger } from '../text/setting-values.js';
@@ -29,8 +30,11 @@ const firstOffset = 180;
  * it checks them. Returns what to log, or null if nothing was changed.
  */
 export function raiseLimits(dataDirectory: string): Note | null {
+  const controlFile = join(dataDirectory, 'global', 'pg_control');
+  // The server's own error says better what is missing.
+  if (!existsSync(controlFile)) return null;
   const setting = configuredSettings(dataDirectory);
-  const stored = bytesAt(join(dataDirectory, 'global', 'pg_control'), firstOffset, 4 * limits.length);
+  const stored = bytesAt(controlFile, firstOffset, 4 * limits.length);
   const tooLow = limits
     .map(([name, initial], i) => ({
       name,
