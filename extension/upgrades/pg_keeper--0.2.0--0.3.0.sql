@@ -313,6 +313,26 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.link_copy_logging(link text, deadline timestamptz) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  changes text;
+begin
+  select string_agg(format('(%L, %L)', s.name, current_setting(s.name)), ', ') into changes
+    from pg_settings s
+    where s.name in ('log_statement', 'log_min_duration_statement', 'log_min_duration_sample',
+                     'log_transaction_sample_rate', 'log_min_error_statement');
+  perform pgkeeper.link_answer(link, format(
+    'select count(set_config(name, value, false))::text from (values %s) as wanted (name, value)'
+    ' where current_setting(name) <> value and %s',
+    changes,
+    case when current_setting('server_version_num')::integer >= 150000 then 'has_parameter_privilege(name, ''set'')'
+         else 'current_setting(''is_superuser'')::boolean' end), deadline);
+end
+$$;
+
 create or replace function pgkeeper.link_close(link text) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -437,6 +457,7 @@ begin
     begin
       link := null;
       link := pgkeeper.link_open(here);
+      perform pgkeeper.link_copy_logging(link, deadline);
       answer := pgkeeper.link_answer(link, format(
         'select (has_function_privilege(''pgkeeper.ask_directly(text,text,integer)'', ''execute'')'
         ' and set_config(''pg_keeper.asked_conninfo'', %L, false) is not null'
@@ -506,7 +527,6 @@ declare
   here      text;
   link      text;
   answer    text;
-  setting   text;
 begin
   if sole_call is null or statement_timestamp() <> transaction_timestamp() then
     return null;
@@ -526,13 +546,7 @@ begin
     return null;
   end if;
   begin
-    -- The caller may have switched logging off because the statement has a password in it.
-    foreach setting in array array['log_statement', 'log_min_duration_statement', 'log_min_duration_sample',
-                                   'log_transaction_sample_rate', 'log_min_error_statement'] loop
-      perform pgkeeper.link_answer(link,
-        format('select case when current_setting(%1$L) <> %2$L then set_config(%1$L, %2$L, false) end', setting, current_setting(setting)),
-        clock_timestamp() + interval '2 s');
-    end loop;
+    perform pgkeeper.link_copy_logging(link, clock_timestamp() + interval '5 s');
     answer := pgkeeper.link_answer(link, format('select %s::text', sole_call), clock_timestamp() + interval '5 min');
   exception when query_canceled or others then
     execute format('select %s.dblink_cancel_query($1)', pgkeeper.dblink_schema()) using link;
@@ -1388,6 +1402,9 @@ comment on function pgkeeper.conninfo_problem(text) is 'Why a worker cannot use 
 
 comment on function pgkeeper.check_conninfo(text, text) is 'Refuses a conninfo that a worker cannot use.';
 
+comment on function pgkeeper.link_copy_logging(text, timestamptz) is
+  'Gives a second session of this server the statement logging of this session.';
+
 comment on function pgkeeper.repeat_in_own_session(text) is
   'Runs a sole call of a pgkeeper function in a READ COMMITTED, READ WRITE session; NULL if that is not possible.';
 
@@ -1403,6 +1420,8 @@ revoke all on function pgkeeper.conninfo_keywords(text) from public;
 revoke all on function pgkeeper.conninfo_problem(text) from public;
 
 revoke all on function pgkeeper.check_conninfo(text, text) from public;
+
+revoke all on function pgkeeper.link_copy_logging(text, timestamptz) from public;
 
 revoke all on function pgkeeper.repeat_in_own_session(text) from public;
 
@@ -1420,6 +1439,7 @@ begin
                  ('function', 'pgkeeper.conninfo_keywords(text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.conninfo_problem(text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.check_conninfo(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.link_copy_logging(text, timestamptz)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.repeat_in_own_session(text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.begin_change(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (

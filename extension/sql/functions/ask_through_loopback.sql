@@ -19,6 +19,7 @@ begin
     begin
       link := null;
       link := pgkeeper.link_open(here);
+      perform pgkeeper.link_copy_logging(link, deadline);
       answer := pgkeeper.link_answer(link, format(
         'select (has_function_privilege(''pgkeeper.ask_directly(text,text,integer)'', ''execute'')'
         ' and set_config(''pg_keeper.asked_conninfo'', %L, false) is not null'

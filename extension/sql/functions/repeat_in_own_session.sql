@@ -15,7 +15,6 @@ declare
   here      text;
   link      text;
   answer    text;
-  setting   text;
 begin
   if sole_call is null or statement_timestamp() <> transaction_timestamp() then
     return null;
@@ -35,13 +34,7 @@ begin
     return null;
   end if;
   begin
-    -- The caller may have switched logging off because the statement has a password in it.
-    foreach setting in array array['log_statement', 'log_min_duration_statement', 'log_min_duration_sample',
-                                   'log_transaction_sample_rate', 'log_min_error_statement'] loop
-      perform pgkeeper.link_answer(link,
-        format('select case when current_setting(%1$L) <> %2$L then set_config(%1$L, %2$L, false) end', setting, current_setting(setting)),
-        clock_timestamp() + interval '2 s');
-    end loop;
+    perform pgkeeper.link_copy_logging(link, clock_timestamp() + interval '5 s');
     answer := pgkeeper.link_answer(link, format('select %s::text', sole_call), clock_timestamp() + interval '5 min');
   exception when query_canceled or others then
     execute format('select %s.dblink_cancel_query($1)', pgkeeper.dblink_schema()) using link;
