@@ -128,7 +128,7 @@ function ownObjection(k: Keeper, registry: Registry): string {
   const self = votersOf(k).find((voter) => voter.name === k.settings.name);
   const { obs } = ownLink(k);
   if (self === undefined || obs === null) return 'has no vote';
-  return objectionTo(self, obs, registry) ?? 'was not looked at in this election';
+  return objectionTo(self, obs, registry) ?? 'was not polled in this election';
 }
 
 /** True when this node need not wait any longer for a better candidate. */
@@ -143,7 +143,9 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
   const place = ranking.findIndex((candidate) => candidate.name === k.settings.name);
   const text = describeRanking(ranking);
   if (place < 0) {
-    note(k, turn, 'election-aborted', { why: `this node is no candidate: it ${ownObjection(k, registry)}` });
+    note(k, turn, 'election-aborted', {
+      why: `this node cannot be promoted: it ${ownObjection(k, registry)}`,
+    });
     abandon(k, turn, e, k.settings.keepaliveTimeMs);
     return false;
   }

@@ -34,14 +34,14 @@ export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link):
   const theirs = `${obs.timeline}:${formatLsn(obs.received)}`;
   const details = { peer: ahead.voter, theirs, ours: `${ours.timeline}:${formatLsn(ours.received)}` };
   if (e.cause === 'failover' && isOtherHistory(ours, obs)) {
-    note(k, turn, 'peer-ahead', { ...details, what: 'this node needs a fresh copy and cannot lead' });
+    note(k, turn, 'peer-ahead', { ...details, what: 'this node needs a fresh copy and cannot be promoted' });
     return abandon(k, turn, e, randomBetween(k, 1000, 3000));
   }
   if (e.cause === 'claim') {
     note(k, turn, 'peer-ahead', { ...details, what: 'this server may not stay master' });
     return failClaim(k, turn, `${ahead.voter} is ahead`);
   }
-  note(k, turn, 'peer-ahead', { ...details, what: 'streaming the difference from it' });
+  note(k, turn, 'peer-ahead', { ...details, what: 'streaming the missing WAL from it' });
   e.aheadOf = ahead.voter;
   e.marks.set('target', Number(obs.received));
   enterPhase(k, e, 'catch-up');
@@ -89,7 +89,7 @@ export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
     return enterPhase(k, e, 'freeze');
   }
   if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
-    note(k, turn, 'election-aborted', { why: `could not stream the difference from ${source.name}` });
+    note(k, turn, 'election-aborted', { why: `could not stream the missing WAL from ${source.name}` });
     abandon(k, turn, e, randomBetween(k, 500, 1500));
   }
 }

@@ -61,7 +61,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     // A restarted worker that is cut off cannot know whether the pause is over. Commits wait until it can.
     const isHeld = own.obs?.names === holdNames && (e.holdProven || !needsProof(k));
     if (isPausedMaster(k) && isHeld) return waitUnderHold(k, turn);
-    return failClaim(k, turn, 'no majority of votes in time');
+    return failClaim(k, turn, 'it did not get a majority of the votes in time');
   }
   if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
@@ -158,7 +158,9 @@ function ownServerGone(k: Keeper, turn: Turn, e: Election, own: Link): boolean {
   if (own.failure === null && own.session !== 'open') return true;
   const mayBeWritable = e.cause === 'claim' || mayHaveLeftRecovery(e);
   const why =
-    own.failure === null ? 'its own vote ran out' : `the own server ended the session (${own.detail})`;
+    own.failure === null
+      ? 'the vote of the local server expired'
+      : `the local PostgreSQL server ended the session (${own.detail})`;
   note(k, turn, 'election-aborted', { why });
   if (!mayBeWritable) releaseVotes(k, turn);
   k.brokenElections += 1;

@@ -60,7 +60,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   if (self === undefined) return abandon(k, turn, e, k.settings.keepaliveTimeMs);
   const held = heldVoters(k);
   if (held.length < neededVotes(k)) {
-    note(k, turn, 'election-aborted', { why: `only ${held.length} votes left` });
+    note(k, turn, 'election-aborted', { why: `lost the majority of the votes (${held.length} still held)` });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
   if (!pollHeld(k, turn, e, held)) return;
@@ -237,7 +237,7 @@ function waitForReplay(k: Keeper, turn: Turn, e: Election): void {
   observe(k, turn, ownLink(k), 5);
   if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
     note(k, turn, 'election-aborted', {
-      why: 'replay does not end on this node (pgkeeper explain names the cause)',
+      why: 'WAL replay does not finish on this node (pgkeeper explain names the cause)',
     });
     return abandon(k, turn, e, randomBetween(k, 500, 1500));
   }

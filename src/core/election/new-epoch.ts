@@ -57,7 +57,7 @@ export function mayWait(k: Keeper, e: Election): boolean {
 
 /** Frees the votes for a while, so that nodes that must be copied can take their own and begin. */
 export function letOthersLeave(k: Keeper, turn: Turn): void {
-  keepWaiting(k, turn, 'less than a majority can follow this server', leaveMs);
+  keepWaiting(k, turn, 'less than a majority of the voters can replicate from this server', leaveMs);
 }
 
 export function keepWaiting(k: Keeper, turn: Turn, why: string, pauseMs = 0): void {

@@ -58,17 +58,21 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!hasLease(k)) {
     const waits = e.phase === 'establish' || (e.phase === 'epoch' && e.cause === 'claim');
-    if (waits && mayWait(k, e)) return keepWaiting(k, turn, 'the votes are lost');
-    if (fenceable) return fail(k, turn, 'the votes are lost');
-    note(k, turn, 'election-aborted', { why: 'the votes are lost' });
+    if (waits && mayWait(k, e)) return keepWaiting(k, turn, 'lost the majority of the votes');
+    if (fenceable) return fail(k, turn, 'lost the majority of the votes');
+    note(k, turn, 'election-aborted', { why: 'lost the majority of the votes' });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
   if (!fenceable && !frozenHeld(k, e)) {
-    note(k, turn, 'election-aborted', { why: 'a node that follows this one is out of hand' });
+    const lost = [...e.frozen].filter((name) => !heldVoters(k).some((voter) => voter.name === name));
+    const why = `lost the vote of ${lost.join(', ')}, which had been re-pointed to this node`;
+    note(k, turn, 'election-aborted', { why });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
   if (!fenceable && e.lossAccepted && !isLossAccepted(k)) {
-    const why = k.isLossOutdated ? 'the master was heard again' : 'the operator has taken the word back';
+    const why = k.isLossOutdated
+      ? 'the master has been seen since the failover request'
+      : 'the failover request was cancelled';
     note(k, turn, 'election-aborted', { why });
     return abandon(k, turn, e, 0);
   }
@@ -141,7 +145,11 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
       // The server kept streaming until pg_promote, so sync may have been switched on meanwhile. A candidate
       // that sees that cluster state assumes that every rival holds its commits (rivals.ts).
       if (e.sent.has('without hold') && (own.obs.registry?.syncWished ?? 0) > 0)
-        return fail(k, turn, 'sync was switched on in the last moment, and commits are not held');
+        return fail(
+          k,
+          turn,
+          'synchronous replication was switched on during the promotion, and commits are not held',
+        );
       enterPhase(k, e, 'epoch');
       return walkEpoch(k, turn, e);
     }
@@ -154,7 +162,9 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   // Send the renewals now, so that the other voters answer while the local server is busy.
   const renewed = allRenewed(k, turn, e);
   if (!renewed && due(k, turn, e.phaseAt + renewBoundMs)) {
-    note(k, turn, 'election-aborted', { why: 'a node that followed this one does so no more' });
+    note(k, turn, 'election-aborted', {
+      why: 'could not confirm that the votes are still held and the re-pointed nodes still replicate from this node',
+    });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
   if (!renewed || !e.sent.has('end-sessions') || !isIdle(own)) return;
@@ -263,8 +273,16 @@ export function ingestPromotion(
     // With an error in the files, the commit hold could never be lifted, and nobody could see that this
     // server was asked to promote. Let a node with working files go first.
     if (!answer.readable && e.cause === 'failover' && !e.sent.has('promote')) {
-      note(k, turn, 'election-aborted', { why: 'the configuration files of this server have a mistake' });
-      return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'the files to be mended');
+      note(k, turn, 'election-aborted', {
+        why: 'the configuration files of this server contain an error (pgkeeper check names the line)',
+      });
+      return abandon(
+        k,
+        turn,
+        e,
+        Math.max(5000, k.settings.keepaliveTimeMs),
+        'the configuration files to be fixed',
+      );
     }
   }
   if (command.kind === 'set-names') e.holdWritten = command.names === holdNames && answer.kind !== 'busy';

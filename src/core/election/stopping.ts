@@ -104,7 +104,7 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
     turn.effects.push({ kind: 'end-wal-receiver' });
   }
   if (due(k, turn, e.phaseAt + ownStopBoundMs)) {
-    note(k, turn, 'election-aborted', { why: 'the own WAL receiver does not end' });
+    note(k, turn, 'election-aborted', { why: 'the local WAL receiver does not stop' });
     abandon(k, turn, e, randomBetween(k, 200, 500));
     return true;
   }

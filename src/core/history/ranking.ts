@@ -71,7 +71,10 @@ function isTooLate(obs: Observation): boolean {
   return toldOrigins(obs.primaryConninfo).some((told) => told.epoch < epoch);
 }
 
-/** On a timeline that no election accounts for: `pg_ctl promote` or `pg_promote()` made it, there or on its source. */
+/**
+ * On a timeline that no election accounts for: `pg_ctl promote` or `pg_promote()` created it, on that node or
+ * on its source.
+ */
 export function isManualPromotion(obs: Observation): boolean {
   const unfinished = unfinishedOf(obs);
   return unfinished !== null && unfinished.epoch <= (obs.registry?.epoch ?? 0);
@@ -95,8 +98,8 @@ function forkOf(obs: Observation): LogEnd | null {
 }
 
 /**
- * On a timeline that nobody has to wait for: its promotion came too late, or it was made by hand and lacks WAL or
- * cluster state that `ours` has.
+ * On a timeline that nobody has to wait for: its promotion came too late, or it was made by hand and lacks
+ * WAL or cluster state that `ours` has.
  */
 export function isLostPromotion(obs: Observation, ours: Observation): boolean {
   if (!hasUnrecordedPromotion(obs) || obs.timeline <= ours.timeline) return false;
