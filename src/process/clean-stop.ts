@@ -41,7 +41,7 @@ export function wasHandingOver(dataDirectory: string): boolean {
 }
 
 export const startedByOthers =
-  'somebody else has started the server since its stop; it can only be elected again';
+  'somebody else has started the server since it was stopped; it can become master again only by an election';
 
 /** Has a worker or its guard fenced this server? */
 export function isMarkedFenced(dataDirectory: string): boolean {
@@ -49,7 +49,7 @@ export function isMarkedFenced(dataDirectory: string): boolean {
   return lastValue(entries, 'pg_keeper.fenced') === 'on';
 }
 
-export const fencedMeanwhile = 'the server was fenced before it could be started as the master it was';
+export const fencedMeanwhile = 'the server was fenced before it could be restarted as master';
 
 /**
  * Removes `standby.signal` from a server whose handover was cancelled.
@@ -114,8 +114,11 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
         holds: () => writtenEnd(dataDirectory) === end,
         untilGone: (mayArchive) => untilGone(dataDirectory, mayArchive, command),
       };
-    if (!alive) throw new Error(`the server ended as "${readControlFile(dataDirectory).state}"`);
-    if (performance.now() > until) throw new Error(`the server does not stop within ${deadlineMs} ms`);
+    if (!alive)
+      throw new Error(
+        `the server exited without a clean shutdown (pg_control state "${readControlFile(dataDirectory).state}")`,
+      );
+    if (performance.now() > until) throw new Error(`the server did not stop within ${deadlineMs} ms`);
     await delay(lookMs);
   }
 }
@@ -175,7 +178,7 @@ function isAlive(pid: number): boolean {
 function interrupt(dataDirectory: string): () => boolean {
   const [pid = ''] = readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8').split('\n');
   const postmaster = serverProcesses(dataDirectory).find((one) => one.pid === Number(pid));
-  if (postmaster === undefined) throw new Error('the server does not run');
+  if (postmaster === undefined) throw new Error('the server is not running');
   process.kill(postmaster.pid, 'SIGINT');
   return () => isAlive(postmaster.pid);
 }
@@ -198,7 +201,7 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
       const waiting = await unarchived(client);
       if (waiting > mostUnarchived)
         throw new Error(
-          `${waiting} WAL files wait to be archived, and the server stops only when they are: is archive_command slow, or does it fail?`,
+          `${waiting} WAL files wait to be archived, which would delay the shutdown; check whether archive_command is slow or failing`,
         );
     },
   );

@@ -66,8 +66,8 @@ export function whyOutOfReach(binDirectory: string): string | null {
   const { status } = spawnSync(join(binDirectory, 'postgres'), ['--version'], { uid, gid, cwd: '/' });
   if (status === 0) return null;
   return (
-    `the user "${name}", who is to run PostgreSQL since root may not, cannot run the programs in ${binDirectory}: ` +
-    "install the system's PostgreSQL (Debian: apt-get install postgresql), move this folder to where everybody may enter, such as /opt, or do not run this as root"
+    `PostgreSQL refuses to run as root, and the user "${name}" cannot run the programs in ${binDirectory}: ` +
+    "install the system's PostgreSQL (Debian: apt-get install postgresql), move this folder to a place that all users can read, such as /opt, or do not run this as root"
   );
 }
 

@@ -78,7 +78,7 @@ interface Answer extends FoundMaster {
  * a majority, counting this node. Otherwise a deposed master that does not know it yet could be copied.
  */
 export async function findMaster(nodes: readonly KnownNode[], self: string): Promise<FoundMaster> {
-  if (nodes.length === 0) throw new Error('no node of the cluster is known here');
+  if (nodes.length === 0) throw new Error('this node has no stored list of the cluster nodes');
   const others = nodes.filter(({ name }) => name !== self);
   const answers = (await Promise.all(others.map(ask))).filter((answer) => answer !== null);
   const needed = Math.floor(nodes.length / 2);

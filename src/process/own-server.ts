@@ -94,10 +94,10 @@ export class LocalServer implements OwnServer {
       await this.#control.hinderWritableStart();
       const killed = killServer(this.#disk.dataDirectory, endBoundMs);
       const responds = this.#disk.responds('data', markBoundMs);
-      if (!(await killed)) throw new Error('processes of the server are left');
+      if (!(await killed)) throw new Error('some server processes are still running');
       if (await this.#takesWrites())
         throw new Error(
-          'the server still takes writes, and its processes are not found by its data directory',
+          'the server still accepts writes, but none of its processes was found in its data directory',
         );
       this.#mark(marks, await responds);
     };

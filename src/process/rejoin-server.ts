@@ -95,7 +95,7 @@ async function renew(control: ServerControl, asked: RejoinRequest): Promise<stri
   const unfinished = control.unfinished();
   if (unfinished !== null) {
     const left = await control.copy(source, mayEmpty);
-    return `fresh copy, since a ${unfinished.what} from ${unfinished.source} was broken off${left}`;
+    return `fresh copy, since a ${unfinished.what} from ${unfinished.source} was interrupted${left}`;
   }
   const request =
     !asked.sameNumberTwice && (await control.hasOtherWal(source))
@@ -125,7 +125,7 @@ async function setAside(control: ServerControl, request: RejoinRequest): Promise
     if (lost !== null) request.onLost(lost);
     return '';
   } catch (error) {
-    return `; what only this server had could not be looked at (${messageOf(error)})`;
+    return `; could not check for WAL that only this server had (${messageOf(error)})`;
   }
 }
 
@@ -151,7 +151,7 @@ async function archive(control: ServerControl, request: RejoinRequest): Promise<
 export async function finishUnfinished(control: ServerControl, nodeName: string): Promise<string> {
   const unfinished = control.unfinished();
   if (unfinished === null) return '';
-  const broken = `a ${unfinished.what} from ${unfinished.source}, begun ${unfinished.since}, was broken off`;
+  const broken = `a ${unfinished.what} from ${unfinished.source}, begun ${unfinished.since}, was interrupted`;
   try {
     const master = await findMaster(control.nodes(), nodeName);
     const followed = control.followed();
@@ -160,7 +160,7 @@ export async function finishUnfinished(control: ServerControl, nodeName: string)
     // over it would lose that WAL.
     if (master.epoch < ballot)
       throw new Error(
-        `${master.name} is the master of epoch ${master.epoch}, and this node has followed one of epoch ${ballot}`,
+        `${master.name} is the master of epoch ${master.epoch}, and this node has already followed a master of epoch ${ballot}`,
       );
     const left = await control.copy(master.conninfo, true);
     control.markFenced(null);

@@ -81,7 +81,7 @@ function writeServiceFile(
   const unfit = secrets.find(([, value]) => value !== value.trim() || /[\r\n]/.test(value));
   if (unfit !== undefined)
     throw new Error(
-      `${unfit[0]} begins or ends with a space, or has a line break: it cannot be handed to PostgreSQL's programs; use another one`,
+      `${unfit[0]} begins or ends with a space, or has a line break: it cannot be passed to PostgreSQL's programs; use a different value`,
     );
   const file = join(folder, 'service.conf');
   const lines = secrets.map(([keyword, value]) => `${keyword}=${value}\n`);

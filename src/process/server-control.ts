@@ -298,7 +298,7 @@ class LocalServerControl implements ServerControl {
       return dirname(binary.trim());
     } catch {
       throw new Error(
-        `where PostgreSQL's programs are is not known: ${this.#data} has no postmaster.opts; set --bin-directory`,
+        `cannot find PostgreSQL's programs: ${this.#data} has no postmaster.opts; set --bin-directory`,
       );
     }
   }

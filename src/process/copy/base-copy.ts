@@ -103,7 +103,7 @@ export async function prepareCopy(request: CopyRequest): Promise<Preparation> {
     if (!isWorthless) throw new Error(lack);
   } else if (request.mayEmpty === false && !isWorthless)
     throw new Error(
-      'the old data would have to be removed before the copy begins, and no other node has the data of the master; to do it all the same, stop this worker and run pgkeeper rejoin --copy',
+      'the old data would have to be removed before the copy begins, and no other node has the data of the master; to copy anyway, stop this worker and run pgkeeper rejoin --copy',
     );
   const mappings = mappingsFor(dataDirectory, source.tablespaces, tablespaces);
   refuseShared(dataDirectory, source.tablespaces, mappings);

@@ -43,7 +43,7 @@ async function baseBackup(options: FillOptions, folder: string, access: ProgramA
     readsAll: true,
     onOutput: (text) => reportProgress(text, options.onProgress),
   });
-  if (signal?.aborted === true) throw new Error('the copy was broken off');
+  if (signal?.aborted === true) throw new Error('the copy was interrupted');
   if (!result.ok) {
     const words = { ...result, output: withoutProgress(result.output) };
     throw new Error(describeFailure('pg_basebackup', words, null));

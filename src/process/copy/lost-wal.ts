@@ -92,7 +92,7 @@ async function keep(
   const all = join(dirname(dataDirectory), 'pgkeeper_lost_wal');
   try {
     const known = foldersIn(all).find((folder) => isSame(folder, dataDirectory, facts));
-    if (known !== undefined) return { folder: known, why: 'kept at an earlier try' };
+    if (known !== undefined) return { folder: known, why: 'saved by an earlier attempt' };
     const total = segments.reduce((sum, { bytes }) => sum + bytes, 0);
     await makeRoom(all, limitBytes - Math.min(total, limitBytes));
     const folder = join(all, new Date().toISOString().replaceAll(':', '-'));

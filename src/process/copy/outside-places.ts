@@ -141,7 +141,7 @@ export function refuseShared(dataDirectory: string, source: Tablespaces, mapping
     );
     if (others.length > 0)
       throw new Error(
-        `${place} holds ${others.slice(0, 3).join(', ')} too, which is not of this server, and a copy needs that folder for itself`,
+        `${place} holds ${others.slice(0, 3).join(', ')} too, which does not belong to this server; move it away, because a copy needs that folder to be empty`,
       );
   }
 }

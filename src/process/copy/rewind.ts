@@ -56,7 +56,8 @@ export interface RewindRequest {
 export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   const { source, dataDirectory, program } = request;
   endOrphanedRewind(dataDirectory);
-  if (readUnfinished(dataDirectory) !== null) return { kind: 'failed', reason: 'one was broken off before' };
+  if (readUnfinished(dataDirectory) !== null)
+    return { kind: 'failed', reason: 'an earlier rewind or copy was interrupted' };
   if (await isAncestorOf(dataDirectory, source)) {
     await hastenCheckpoint(source);
     return { kind: 'nothing-to-do' };
@@ -204,7 +205,7 @@ async function runWith(
         signal: AbortSignal.any([signal, search.signal]),
         readsAll: true,
       });
-      if (signal.aborted) throw new Error('pg_rewind was broken off');
+      if (signal.aborted) throw new Error('pg_rewind was interrupted');
       return ran;
     });
     if (!result.ok) return { kind: 'failed', reason: reasonOf(result), changed: isChanged(), passes: false };
@@ -233,7 +234,7 @@ function checkWal(dataDirectory: string, archive: Archive | null, outcome: Ran):
 function reasonOf(result: Parameters<typeof describeFailure>[1]): string {
   const said = describeFailure('pg_rewind', result, null);
   if (result.output.includes('wal_log_hints'))
-    return `${said} (set wal_log_hints = on and restart, or enable data checksums, so that the next one can be rewound)`;
+    return `${said} (set wal_log_hints = on and restart, or enable data checksums, so that pg_rewind works next time)`;
   return said;
 }
 

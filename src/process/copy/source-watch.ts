@@ -65,7 +65,7 @@ export async function whileAnswering<T>(
     return await work(signal);
   } catch (error) {
     if (!watch.signal.aborted) throw error;
-    throw new Error(`the source has not answered for ${silentMs / 1000} s; given up`, { cause: error });
+    throw new Error(`the source has not answered for ${silentMs / 1000} s; giving up`, { cause: error });
   } finally {
     watch.end();
   }

@@ -194,7 +194,7 @@ export class GuardLink implements Guard {
     if (this.#ended || this.#missed || this.#socket !== null || this.#last?.kind !== 'end-at') return;
     this.#missed = true;
     this.#options.log(
-      `this master has no guard: ${why}; tried again every ${startBoundMs / 1000} s. If the worker is killed or hangs, nobody ends its server`,
+      `this master has no guard: ${why}; retrying every ${startBoundMs / 1000} s. If the worker is killed or hangs, nothing will stop its server`,
     );
   }
 

@@ -155,7 +155,7 @@ class ServerGuard {
     let isEnded = end();
     log(
       'guard-ends-server',
-      `the time of this master ran out ${lateMs} ms ago and nothing was heard of its worker: ending the server`,
+      `the deadline of this master passed ${lateMs} ms ago and its worker has not renewed it: killing the server`,
     );
     const marked = () => {
       try {
@@ -166,7 +166,7 @@ class ServerGuard {
       }
     };
     while (!(await isEnded)) {
-      log('guard-failed', 'processes of the server are left; trying on');
+      log('guard-failed', 'some server processes are still running; retrying');
       isEnded = end();
     }
     const disk = new Disk(this.#path());
@@ -176,7 +176,7 @@ class ServerGuard {
     };
     if (!(await disk.responds('data', markBoundMs))) await markAfterThaw(disk, mark);
     for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(lookMs);
-    log('guard-ended-server', 'the server is gone; it comes back as a standby only');
+    log('guard-ended-server', 'the server was killed; it can restart only as a standby');
     this.#leave();
   }
 
