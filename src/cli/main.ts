@@ -1,39 +1,11 @@
 /** Parses the command line, runs one command and turns its outcome into an exit code. See pgkeeper.ts. */
-import { Command, CommanderError } from 'commander';
+import { CommanderError } from 'commander';
 import { maskConninfo } from '../core/formats/conninfo.js';
 import { ConninfoError } from '../postgres/failure.js';
-import { addCommands } from './program.js';
+import { helpNewcomer } from './help.js';
+import { createProgram } from './program.js';
 import { CommandFailure, type ExitCode, exitCodes } from './terminal/exit-codes.js';
 import { say, untilRead } from './terminal/output.js';
-import { programVersion } from './terminal/version.js';
-
-function programOf(finish: (code: ExitCode) => void): Command {
-  const program = new Command('pgkeeper')
-    .description('Automatic failover for PostgreSQL streaming replication')
-    .version(programVersion(), '-V, --version', 'show the version')
-    .helpOption('--help', 'show this help; -h is the host, as in psql')
-    .helpCommand(false)
-    .exitOverride()
-    .showSuggestionAfterError()
-    .showHelpAfterError('(pgkeeper COMMAND --help shows what there is)');
-  addCommands(program, finish);
-  addHelp(program);
-  return program;
-}
-
-/** Replaces commander's help command, which does not report an unknown command as an error. */
-function addHelp(program: Command): void {
-  program
-    .command('help')
-    .description('show help of a command')
-    .argument('[command]', 'its name')
-    .action((name: string | undefined) => {
-      const asked = name === undefined ? program : program.commands.find((one) => one.name() === name);
-      if (asked === undefined)
-        program.error(`error: unknown command '${name}'`, { code: 'commander.unknownCommand' });
-      else asked.outputHelp();
-    });
-}
 
 /** Prints the error on stderr and returns the exit code for it. */
 function report(error: unknown): ExitCode {
@@ -59,9 +31,11 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 
 let exitCode: ExitCode = exitCodes.done;
 try {
-  await programOf((code) => {
+  const program = createProgram((code) => {
     exitCode = code;
-  }).parseAsync();
+  });
+  helpNewcomer(program, process.argv.slice(2));
+  await program.parseAsync();
 } catch (error) {
   exitCode = report(error);
 }

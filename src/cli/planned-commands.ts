@@ -6,11 +6,13 @@ import type { Finish } from './terminal/exit-codes.js';
 export function addPlannedWork(program: Command, finish: Finish): void {
   const switchover = program
     .command('switchover')
-    .description('make another node master, on purpose and without loss; run it on the master')
-    .argument('[target]', 'the node that is to be master (default: the best one)');
+    .summary('Make a standby the master, without data loss')
+    .description('Make a standby the master, without data loss. Run it on the master.')
+    .argument('[target]', 'the standby to promote (default: the best one)');
   addConnectionOptions(switchover)
+    .option('--candidate <node>', 'another way to name the target')
     .option('--dry-run', 'print every check and change nothing')
-    .option('--timeout <duration>', 'longest wait for it', '10min')
+    .option('--timeout <duration>', 'how long to wait', '10min')
     .option('--json', 'print JSON')
     .action(async (target: string | undefined, options) => {
       const { runSwitchover } = await import('./commands/switchover/switchover.js');
@@ -18,18 +20,27 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     });
   const pause = program
     .command('pause')
-    .description('nobody is promoted or fenced by itself, in the whole cluster, until resume');
+    .summary('Suspend automatic failover')
+    .description(
+      'Suspend automatic failover in the whole cluster until "pgkeeper resume". Run it on the master.',
+    );
   addConnectionOptions(pause)
-    .option('--timeout <duration>', 'longest wait until a majority knows', '10s')
+    .option('--timeout <duration>', 'how long to wait for a majority to store the pause', '10s')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runPause } = await import('./commands/pause.js');
       finish(await runPause(options));
     });
-  const resume = program.command('resume').description('end a pause; without a master also on a standby');
+  const resume = program
+    .command('resume')
+    .summary('Resume automatic failover')
+    .description('End a pause. Run it on the master, or on a standby if there is no master.');
   addConnectionOptions(resume)
-    .option('--master-is-down', 'on a standby, synchronous replication off: you made sure of it')
-    .option('--timeout <duration>', 'longest wait for it', '60s')
+    .option(
+      '--master-is-down',
+      'confirm that the master is down; needed on a standby when synchronous replication is off',
+    )
+    .option('--timeout <duration>', 'how long to wait', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runResume } = await import('./commands/pause.js');
@@ -37,11 +48,15 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     });
   const maintenance = program
     .command('maintenance')
-    .description('a node under work: no candidate, and its worker leaves its server as it is')
-    .argument('<node>', 'its name')
-    .argument('<on|off>', 'begin or end');
+    .summary('Put a node into maintenance, or take it out')
+    .description(
+      'Put a node into maintenance, or take it out. A node in maintenance is not promoted, and its ' +
+        'worker does not restart or rejoin its server. Run it on the master.',
+    )
+    .argument('<node>', 'name of the node')
+    .argument('<on|off>', 'begin or end the maintenance');
   addConnectionOptions(maintenance)
-    .option('--accept-no-candidate', 'though nobody is left to replace the master')
+    .option('--accept-no-candidate', 'proceed even if no node is left that could replace the master')
     .option('--json', 'print JSON')
     .action(async (node: string, wanted: string, options) => {
       const { runMaintenance } = await import('./commands/node-plan.js');
@@ -49,9 +64,13 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     });
   const priority = program
     .command('priority')
-    .description('who is preferred as the next master, for all workers at once')
-    .argument('<node>', 'its name')
-    .argument('<number|default>', '0 = never master; default = what its settings say');
+    .summary('Set which node is preferred as the next master')
+    .description(
+      'Set the failover priority of a node, for the whole cluster. Among nodes with the same data, ' +
+        'the highest is promoted. Run it on the master.',
+    )
+    .argument('<node>', 'name of the node')
+    .argument('<number|default>', '0 = never promote; default = use its priority setting');
   addConnectionOptions(priority)
     .option('--json', 'print JSON')
     .action(async (node: string, wanted: string, options) => {

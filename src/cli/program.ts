@@ -3,38 +3,68 @@
  * command runs, which keeps startup fast.
  */
 
-import type { Command } from 'commander';
+import { Command } from 'commander';
 import { addConnectionOptions } from './connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
+import { addHelp, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addClone, addRejoin } from './standby-commands.js';
 import type { Finish } from './terminal/exit-codes.js';
+import { programVersion } from './terminal/version.js';
 
-export function addCommands(program: Command, finish: Finish): void {
-  addWorker(program, finish);
-  addGuard(program, finish);
-  addFenceAfterBoot(program, finish);
+export function createProgram(finish: Finish): Command {
+  const program = new Command('pgkeeper')
+    .description('Automatic failover for PostgreSQL streaming replication')
+    .version(programVersion(), '-V, --version', 'show the version')
+    .exitOverride();
+  configureHelp(program);
+  addCommands(program, finish);
+  return program;
+}
+
+/** The help lists the commands in this order. */
+function addCommands(program: Command, finish: Finish): void {
+  program.commandsGroup('Inspect the cluster:');
   addStatus(program, finish);
-  addMigrate(program, finish);
-  addNodes(program, finish);
-  addWitnesses(program, finish);
-  addFailover(program, finish);
-  addClone(program, finish);
-  addRejoin(program, finish);
-  addPlannedWork(program, finish);
   addCheck(program, finish);
   addExplain(program, finish);
   addEvents(program, finish);
+
+  program.commandsGroup('Planned work:');
+  addPlannedWork(program, finish);
+
+  program.commandsGroup('Emergencies:');
+  addFailover(program, finish);
+  addRejoin(program, finish);
+
+  program.commandsGroup('Nodes and witnesses:');
+  addNodes(program, finish);
+  addWitnesses(program, finish);
+  addClone(program, finish);
   addUri(program, finish);
+
+  program.commandsGroup('Installation and services:');
+  addMigrate(program, finish);
+  addWorker(program, finish);
+  addGuard(program, finish);
+  addFenceAfterBoot(program, finish);
+
+  program.commandsGroup('Other:');
   addDemo(program, finish);
+  addVersion(program);
+  addHelp(program);
 }
 
 function addWorker(program: Command, finish: Finish): void {
   const command = program
     .command('worker')
-    .description('the daemon beside one server: watches, votes, fails over (SIGHUP reloads, SIGTERM stops)');
+    .summary('Run the daemon that watches one server and fails over')
+    .description(
+      'Run the daemon for one server. It watches the master, takes part in elections and fails over. ' +
+        'SIGHUP reloads its settings, and SIGTERM stops it.',
+    );
   addSettingsOptions(addConnectionOptions(command))
-    .option('--handover', 'SIGTERM beside the master switches over first')
+    .option('--handover', 'on SIGTERM, switch over first if this node is the master')
     .action(async (options) => {
       const { runWorker } = await import('./daemon/worker.js');
       finish(await runWorker(loadRequestOf(options), options.handover === true));
@@ -57,13 +87,12 @@ function addGuard(program: Command, finish: Finish): void {
 function addFenceAfterBoot(program: Command, finish: Finish): void {
   program
     .command('fence-after-boot')
+    .summary('Keep a server from starting as master after a reboot')
     .description(
-      'for the unit of a server: after a boot of the host it starts as a standby, until its worker has found out who is master',
+      "Run this from the server's systemd unit, before the server starts. After a reboot of the host, " +
+        'the server then starts as a standby until its worker has found out which node is master.',
     )
-    .requiredOption(
-      '-D, --data-directory <dir>',
-      "its data directory, or Debian's /etc/postgresql/VERSION/NAME",
-    )
+    .requiredOption('-D, --data-directory <dir>', "data directory, or Debian's /etc/postgresql/VERSION/NAME")
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runFenceAfterBoot } = await import('./daemon/fence-after-boot.js');
@@ -72,10 +101,13 @@ function addFenceAfterBoot(program: Command, finish: Finish): void {
 }
 
 function addStatus(program: Command, finish: Finish): void {
-  const command = program.command('status').description('the cluster at a glance, from any of its nodes');
+  const command = program
+    .command('status')
+    .summary('Show the nodes, their roles and their lag')
+    .description('Show the nodes, their roles and their lag. Run it on any node.');
   addConnectionOptions(command)
     .option('--json', 'print JSON')
-    .option('--watch', 'again every second, until interrupted')
+    .option('--watch', 'refresh every second, until interrupted')
     .action(async (options) => {
       const { runStatus } = await import('./commands/status.js');
       finish(await runStatus(options));
@@ -85,10 +117,14 @@ function addStatus(program: Command, finish: Finish): void {
 function addMigrate(program: Command, finish: Finish): void {
   const command = program
     .command('migrate')
-    .description('install the objects on the master without files there (else: CREATE EXTENSION pg_keeper)');
+    .summary('Install or upgrade the SQL objects')
+    .description(
+      'Install or upgrade the SQL objects of pgkeeper. Run it on the master. Unlike CREATE EXTENSION ' +
+        'pg_keeper, it needs no files on the server.',
+    );
   addConnectionOptions(command)
-    .option('--down', 'take every object away again, and every row in them')
-    .option('--yes', 'with --down: do not ask for the confirmation')
+    .option('--down', 'remove all SQL objects and their data')
+    .option('--yes', 'with --down: do not ask for confirmation')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runMigrate } = await import('./commands/migrate.js');
@@ -98,26 +134,28 @@ function addMigrate(program: Command, finish: Finish): void {
 
 function addWaitOptions(command: Command): Command {
   return addConnectionOptions(command)
-    .option('--no-wait', "do not wait for the master's worker to take it in")
-    .option('--timeout <duration>', 'longest wait for it', '10s')
+    .option('--no-wait', "do not wait for the master's worker to apply the change")
+    .option('--timeout <duration>', 'how long to wait', '10s')
     .option('--json', 'print JSON');
 }
 
 function addNodes(program: Command, finish: Finish): void {
   const add = program
     .command('add-node')
-    .description('register a node, on the master: first the master itself, then each standby')
-    .argument('<name>', 'as application_name in its primary_conninfo')
-    .argument('<conninfo>', 'libpq connection string by which every node reaches it');
+    .summary('Register a node')
+    .description('Register a node. Run it on the master. Register the master first, then each standby.')
+    .argument('<name>', 'name of the node: the application_name in its primary_conninfo')
+    .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
     const { runAdd } = await import('./commands/nodes.js');
     finish(await runAdd('node', name, conninfo, options));
   });
   const remove = program
     .command('del-node')
-    .description('remove a node from the registry, on the master; its server runs on')
-    .argument('[name]', 'its name')
-    .option('--seqno <number>', 'its number instead');
+    .summary('Remove a node from the registry')
+    .description("Remove a node from the registry. Run it on the master. The node's server keeps running.")
+    .argument('[name]', 'name of the node')
+    .option('--seqno <number>', 'select the node by its seqno instead');
   addWaitOptions(remove).action(async (name: string | undefined, options) => {
     const { runDelNode } = await import('./commands/nodes.js');
     finish(await runDelNode(name, options));
@@ -127,19 +165,22 @@ function addNodes(program: Command, finish: Finish): void {
 function addWitnesses(program: Command, finish: Finish): void {
   const add = program
     .command('add-witness')
+    .summary('Register a witness: a server that only votes')
     .description(
-      'register a witness, on the master: any other PostgreSQL server, which lends its vote and keeps one row',
+      'Register a witness: a PostgreSQL server outside the cluster that votes and has none of its ' +
+        'data. Run it on the master.',
     )
-    .argument('<name>', 'unlike that of any node')
-    .argument('<conninfo>', 'libpq connection string by which every node reaches it');
+    .argument('<name>', 'name of the witness; no node may have the same')
+    .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
     const { runAdd } = await import('./commands/nodes.js');
     finish(await runAdd('witness', name, conninfo, options));
   });
   const remove = program
     .command('del-witness')
-    .description('remove a witness from the registry, on the master')
-    .argument('<name>', 'its name');
+    .summary('Remove a witness from the registry')
+    .description('Remove a witness from the registry. Run it on the master.')
+    .argument('<name>', 'name of the witness');
   addWaitOptions(remove).action(async (name: string, options) => {
     const { runDelWitness } = await import('./commands/nodes.js');
     finish(await runDelWitness(name, options));
@@ -149,15 +190,17 @@ function addWitnesses(program: Command, finish: Finish): void {
 function addFailover(program: Command, finish: Finish): void {
   const command = program
     .command('failover')
+    .summary('Promote a standby when automatic failover is blocked')
     .description(
-      'make a standby master where nobody is, and nobody will be by itself; says first what could be lost',
+      'Promote a standby when there is no master and automatic failover is blocked. Shows what could ' +
+        'be lost, and asks for confirmation.',
     )
-    .argument('<node>', 'the standby that is to take over');
+    .argument('<node>', 'the standby to promote');
   addConnectionOptions(command)
-    .option('--accept-data-loss', 'go on without commits, or a majority, that only lost servers have')
-    .option('--dry-run', 'say what is there and what could be lost, and do nothing')
-    .option('--yes', 'do not ask for the confirmation')
-    .option('--timeout <duration>', 'longest wait for it', '60s')
+    .option('--accept-data-loss', 'promote even without a majority, or if commits may be lost')
+    .option('--dry-run', 'only show the situation and what could be lost')
+    .option('--yes', 'do not ask for confirmation')
+    .option('--timeout <duration>', 'how long to wait', '60s')
     .option('--json', 'print JSON')
     .action(async (node: string, options) => {
       const { runFailover } = await import('./commands/failover.js');
@@ -168,8 +211,10 @@ function addFailover(program: Command, finish: Finish): void {
 function addCheck(program: Command, finish: Finish): void {
   const command = program
     .command('check')
+    .summary('Check the configuration and report problems')
     .description(
-      'every prerequisite and setting of this server and its peers; exit code 1 if a failover is in danger',
+      'Check the prerequisites and settings of this server and the other nodes. The exit code is 1 if ' +
+        'a problem puts failover at risk.',
     );
   addSettingsOptions(addConnectionOptions(command))
     .option('--json', 'print JSON')
@@ -182,8 +227,10 @@ function addCheck(program: Command, finish: Finish): void {
 function addExplain(program: Command, finish: Finish): void {
   const command = program
     .command('explain')
+    .summary('Show what would happen if the master failed now')
     .description(
-      'who would be promoted now, why, why not the others, what blocks it, how long it would take',
+      'Show which node would be promoted now and why, why not the others, what blocks a promotion, ' +
+        'and how long it would take.',
     );
   addConnectionOptions(command)
     .option('--json', 'print JSON')
@@ -194,12 +241,15 @@ function addExplain(program: Command, finish: Finish): void {
 }
 
 function addEvents(program: Command, finish: Finish): void {
-  const command = program.command('events').description('what happened, when, to which node, and why');
+  const command = program
+    .command('events')
+    .summary('Show what happened, when and why')
+    .description('Show what happened, when, to which node, and why.');
   addConnectionOptions(command)
-    .option('--limit <number>', 'how many, the newest', '50')
-    .option('--node <name>', 'of one node only')
-    .option('--follow', 'go on with new ones, until interrupted')
-    .option('--json', 'print JSON; with --follow one object a line')
+    .option('-n, --limit <number>', 'show this many of the newest events', '50')
+    .option('--node <name>', 'show only the events of this node')
+    .option('-f, --follow', 'keep printing new events, until interrupted')
+    .option('--json', 'print JSON; with --follow, one object per line')
     .action(async (options) => {
       const { runEvents } = await import('./commands/events.js');
       finish(await runEvents(options));
@@ -209,9 +259,13 @@ function addEvents(program: Command, finish: Finish): void {
 function addUri(program: Command, finish: Finish): void {
   const command = program
     .command('uri')
-    .description('a connection URI with every node in it, for clients: it always finds the master');
+    .summary('Print a connection URI for clients')
+    .description(
+      'Print a connection URI for clients. It lists every node, so that a client always finds the ' +
+        'master.',
+    );
   addConnectionOptions(command)
-    .option('--with-password', 'with the password that this command connected with')
+    .option('--with-password', 'include the password that this command connected with')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runUri } = await import('./commands/uri.js');
@@ -222,13 +276,17 @@ function addUri(program: Command, finish: Finish): void {
 function addDemo(program: Command, finish: Finish): void {
   program
     .command('demo')
-    .description('a real cluster in a temporary folder, its master killed under load; leaves nothing behind')
-    .option('--nodes <number>', 'servers', '3')
-    .option('--bin <dir>', "folder of PostgreSQL's programs (default: found)")
-    .option('--keep', 'leave it running and say how to connect')
-    .option('--keepalive-time <duration>', 'interval of heartbeats')
-    .option('--keepalive-count <number>', 'failures in a row')
-    .option('--port <port>', 'first port')
+    .summary('Watch a failover in a temporary cluster')
+    .description(
+      'Start a real cluster in a temporary directory, kill its master under load, and report the ' +
+        'failover. Everything is removed afterwards.',
+    )
+    .option('--nodes <number>', 'number of servers', '3')
+    .option('--bin <dir>', 'directory of the PostgreSQL programs (default: detected)')
+    .option('--keep', 'keep the cluster running, and show how to connect')
+    .option('--keepalive-time <duration>', 'interval between heartbeats')
+    .option('--keepalive-count <number>', 'missed heartbeats before a failover')
+    .option('--port <port>', 'port of the first server')
     .action(async (options) => {
       const { runDemo } = await import('./commands/demo.js');
       finish(await runDemo(options));

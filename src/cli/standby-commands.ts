@@ -16,31 +16,28 @@ function slotOrNone(value: string | false, before: string | false | undefined): 
 export function addClone(program: Command, finish: Finish): void {
   program
     .command('clone')
-    .description("make this host's data directory a standby of a running server, by a fresh copy")
+    .summary('Create a standby by copying a running server')
+    .description('Create a standby on this host by copying a running server.')
     .requiredOption('--from <conninfo>', 'the server to copy, master or standby; its role needs REPLICATION')
     .requiredOption(
       '-D, --data-directory <dir>',
       "data directory, or Debian's configuration folder of the cluster",
     )
     .option('--name <name>', 'name of the new node (default: pg_keeper.node_name, if configured)')
-    .option(
-      '--slot <name>',
-      'stream by this physical slot of the source; made if it is not there',
-      slotOrNone,
-    )
+    .option('--slot <name>', 'stream from this physical slot on the source; created if missing', slotOrNone)
     .addOption(
       new Option(
         '--no-slot',
-        'with --register: do not even keep WAL by a temporary slot until the new node streams',
+        'with --register: do not use a temporary slot to keep WAL until the new node streams',
       )
         .preset(false)
         .argParser(slotOrNone),
     )
-    .option('--rate-limit <rate>', 'kB a second, or with M: MB a second')
-    .option('--force', 'replace what is in the data directory; it is moved aside')
-    .option('--remove-old', 'with --force: remove it when the copy is whole')
+    .option('--rate-limit <rate>', 'maximum transfer rate in kB/s, or in MB/s with the suffix M')
+    .option('--force', 'replace an existing data directory; its contents are moved aside')
+    .option('--remove-old', 'with --force: delete the old contents once the copy is complete')
     .addOption(new Option('--checkpoint <how>', 'fast or spread').default('fast'))
-    .option('--tablespace-mapping <OLD=NEW>', 'place of a tablespace here; may be repeated', collected)
+    .option('--tablespace-mapping <OLD=NEW>', 'relocate a tablespace; may be repeated', collected)
     .option(
       '--set <NAME=VALUE>',
       'setting for postgresql.auto.conf, such as port; may be repeated',
@@ -49,10 +46,10 @@ export function addClone(program: Command, finish: Finish): void {
     .option('--register', 'start the server, wait until it streams, register it, wait for its vote')
     .option(
       '--conninfo <conninfo>',
-      'with --register: how every node reaches this one (default: as seen by the source)',
+      'with --register: how the other nodes reach this one (default: the address that the source sees)',
     )
-    .option('--bin-directory <dir>', "folder of PostgreSQL's programs (default: found)")
-    .option('--timeout <duration>', 'with --register: longest wait without progress, in each step', '60s')
+    .option('--bin-directory <dir>', 'directory of the PostgreSQL programs (default: detected)')
+    .option('--timeout <duration>', 'with --register: how long each step may go without progress', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runClone } = await import('./commands/clone/clone.js');
@@ -73,11 +70,15 @@ const settingsOfRejoin = [
 export function addRejoin(program: Command, finish: Finish): void {
   const command = program
     .command('rejoin')
-    .description('bring this stopped server back as a standby of the master: rewind, else copy');
+    .summary('Bring a stopped server back as a standby')
+    .description(
+      'Bring the stopped local server back as a standby of the master: with pg_rewind, or by a fresh ' +
+        'copy if that is not possible.',
+    );
   addSettingsOptions(addConnectionOptions(command), settingsOfRejoin)
-    .option('--from <conninfo>', 'the master (default: the nodes that this server knows are asked)')
-    .option('--copy', 'a fresh copy at once, without a rewind')
-    .option('--timeout <duration>', 'longest wait without progress, in each step', '60s')
+    .option('--from <conninfo>', 'the master (default: ask the nodes that this server knows)')
+    .option('--copy', 'make a fresh copy without trying pg_rewind')
+    .option('--timeout <duration>', 'how long each step may go without progress', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runRejoin } = await import('./commands/rejoin/rejoin.js');

@@ -22,7 +22,10 @@ function flagsOf({ name, value }: Definition): string {
 
 /** `used` limits the flags to the settings that the command reads. The default is all settings. */
 export function addSettingsOptions(command: Command, used?: readonly SettingName[]): Command {
-  command.option('--config <FILE>', "file with lines pg_keeper.NAME = 'VALUE', as in postgresql.conf");
+  command.option(
+    '--config <FILE>',
+    "settings file with lines pg_keeper.NAME = 'VALUE', as in postgresql.conf",
+  );
   for (const definition of definitions) {
     if (withoutFlag.has(definition.name) || used?.includes(definition.name) === false) continue;
     const fallback = definition.fallback ? ` (default ${definition.fallback})` : '';

@@ -26,6 +26,7 @@ import { pollPools } from '../check/pools.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
   readonly json?: boolean;
+  readonly candidate?: string;
   readonly dryRun?: boolean;
   readonly timeout: string;
 }

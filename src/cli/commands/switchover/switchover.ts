@@ -27,19 +27,30 @@ interface NodeRow extends FormerMaster {
   readonly is_master: boolean;
 }
 
+/** The node named by the argument or by --candidate, which is Patroni's spelling. Null if neither is given. */
+export function requestedTarget(argument: string | undefined, candidate: string | undefined): string | null {
+  if (argument !== undefined && candidate !== undefined && argument !== candidate)
+    throw new CommandFailure(
+      exitCodes.usage,
+      `two targets were given, ${argument} and --candidate ${candidate}: give only one`,
+    );
+  return argument ?? candidate ?? null;
+}
+
 export async function runSwitchover(
-  target: string | undefined,
+  argument: string | undefined,
   options: SwitchoverOptions,
 ): Promise<ExitCode> {
+  const target = requestedTarget(argument, options.candidate);
   const timeout = parseDuration(options.timeout);
   if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
-  if (options.dryRun === true) return rehearse(target ?? null, options);
+  if (options.dryRun === true) return rehearse(target, options);
   const until = performance.now() + timeout.ms;
   const { id, nodes } = await onMaster(conninfoOf(options), async ({ client }) => {
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
-      const [asked] = await ask('select pgkeeper.switchover($1) as id', [target ?? null]);
+      const [asked] = await ask('select pgkeeper.switchover($1) as id', [target]);
       const nodes: readonly NodeRow[] = await ask(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',
       );

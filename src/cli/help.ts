@@ -1,0 +1,90 @@
+/** The layout of the help, the commands `help` and `version`, and pointers for users of other tools. */
+import type { Command } from 'commander';
+import { print } from './terminal/output.js';
+import { programVersion } from './terminal/version.js';
+
+const overviewFooter = `
+Examples:
+  pgkeeper status -h db1 -U pgkeeper -d postgres
+  pgkeeper events --follow
+  pgkeeper switchover n2 --dry-run
+  pgkeeper clone --from "host=db1 user=pgkeeper" -D /data --name n4 --register
+
+Connect as with psql: -h, -p, -U, -d, the PG* variables and ~/.pgpass.
+Run "pgkeeper COMMAND --help" for the options of a command.`;
+
+/** Call this before adding commands: they copy these settings when they are created. */
+export function configureHelp(program: Command): void {
+  program
+    // As in psql, because -h is the host.
+    .helpOption('-?, --help', 'show this help')
+    .helpCommand(false)
+    .configureHelp({
+      helpWidth: 80,
+      // commander does not wrap a description at all if less than this is left beside the longest flag.
+      minWidthToWrap: 20,
+      subcommandTerm: (command) => command.name(),
+    })
+    .addHelpText('after', overviewFooter)
+    .showSuggestionAfterError()
+    .showHelpAfterError('Try "pgkeeper --help" or "pgkeeper COMMAND --help".');
+}
+
+/** Replaces commander's help command, which does not report an unknown command as an error. */
+export function addHelp(program: Command): void {
+  program
+    .command('help')
+    .description('Show the help of a command')
+    .argument('[command]', 'name of the command')
+    .action((name: string | undefined) => {
+      const asked = name === undefined ? program : program.commands.find((one) => one.name() === name);
+      if (asked === undefined) refuseCommand(program, name ?? '');
+      else asked.outputHelp();
+    });
+}
+
+export function addVersion(program: Command): void {
+  program
+    .command('version')
+    .description('Show the version')
+    .action(() => print(programVersion()));
+}
+
+const useStatus = 'To see the nodes and their roles, use "pgkeeper status".';
+
+/** Commands of patronictl, repmgr and pg_autoctl, and what to use in their place. */
+const pointers: ReadonlyMap<string, string> = new Map([
+  ['list', useStatus],
+  ['show', useStatus],
+  ['topology', useStatus],
+  ['cluster', `${useStatus}\nTo see what happened, use "pgkeeper events".`],
+  ['history', 'To see failovers and other events, use "pgkeeper events".'],
+  [
+    'promote',
+    'To replace a running master, use "pgkeeper switchover NODE".\n' +
+      'If there is no master and none is elected, use "pgkeeper failover NODE".',
+  ],
+  [
+    'reload',
+    'To reload the settings of a worker, send SIGHUP to "pgkeeper worker".\n' +
+      'To reload those of PostgreSQL, use "pg_ctl reload".',
+  ],
+  [
+    'restart',
+    'Restart PostgreSQL with pg_ctl or pg_ctlcluster, one node at a time.\n' +
+      'For longer work, use "pgkeeper maintenance NODE on".',
+  ],
+]);
+
+function refuseCommand(program: Command, name: string): never {
+  const pointer = pointers.get(name);
+  const message = `error: unknown command '${name}'${pointer === undefined ? '' : `\n${pointer}`}`;
+  return program.error(message, { code: 'commander.unknownCommand' });
+}
+
+/** Handles a bare -h and the commands of other tools, and throws for both. Returns for anything else. */
+export function helpNewcomer(program: Command, args: readonly string[]): void {
+  const [first = ''] = args;
+  if (first === '-h' && args.length === 1) program.help();
+  if (pointers.has(first)) refuseCommand(program, first);
+}
