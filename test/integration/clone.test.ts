@@ -241,7 +241,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       ...['--rate-limit', 'fast', '--timeout', 'soon'],
     ]);
     assert.equal(all.code, 2, 'the command line is to be mended too');
-    assert.match(all.err, /\d things stand against this copy/);
+    assert.match(all.err, /\d problems prevent this copy/);
     const every = [
       /the source itself is/,
       /a server runs in/,

@@ -39,7 +39,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
       [['maintenance', master.name, 'on'], 4, /is the master[\s\S]*switchover/],
       [['maintenance', standby.name, 'maybe'], 2, /"on" or "off"/],
       [['priority', standby.name, '-1'], 2, /priority|unknown option/],
-      [['priority', standby.name, 'high'], 2, /a number from 0 on/],
+      [['priority', standby.name, 'high'], 2, /a whole number, 0 or more/],
     ];
     for (const [args, code, text] of cases) {
       const outcome = await run(master, ...args);
@@ -99,7 +99,10 @@ describe('planned work on three servers', { concurrency: false }, () => {
     asked.child.kill('SIGINT');
     assert.equal(await asked.ended, null, 'ended by the signal');
     master.worker.thaw();
-    assert.match(asked.out(), new RegExp(`^request ${id} goes on; SELECT \\* FROM pgkeeper.requests`, 'm'));
+    assert.match(
+      asked.out(),
+      new RegExp(`^request ${id} keeps running; SELECT \\* FROM pgkeeper.requests`, 'm'),
+    );
     await three.cluster.untilSettled(target.name);
     await three.assertNothingLost(target);
   });

@@ -78,7 +78,10 @@ test('detail and hint of the server are kept, a missing registry is explained', 
   );
   assert.deepEqual(refused.hints, ['because', 'do this']);
   const missing = sqlFailure(Object.assign(new Error('schema "pgkeeper" does not exist'), { code: '3F000' }));
-  assert.match(missing.hints.join(' '), /CREATE EXTENSION pg_keeper CASCADE.*pgkeeper migrate/);
+  assert.match(
+    missing.hints.join(' '),
+    /install them, on the master: pgkeeper migrate.*CREATE EXTENSION pg_keeper CASCADE/,
+  );
 });
 
 test('PGHOSTADDR counts for a conninfo that was typed, and never redirects a registered one', () => {

@@ -1,7 +1,9 @@
 /** The help, and the spellings that users of psql, Patroni and repmgr try first. No server is needed. */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import type { Command } from 'commander';
+import { nextSteps } from '../../src/cli/commands/migrate.js';
 import { requestedTarget } from '../../src/cli/commands/switchover/switchover.js';
 import { createProgram } from '../../src/cli/program.js';
 import { pgkeeper } from '../support/command-line.js';
@@ -110,6 +112,15 @@ test('switchover takes its target from the argument or --candidate, and refuses 
   const { code, err } = await pgkeeper(['switchover', 'n2', '--candidate', 'n3', '-p', 'none']);
   assert.equal(code, 2);
   assert.match(err, /two targets were given, n2 and --candidate n3/);
+});
+
+test('migrate names the next steps: role, workers and nodes after an installation, no nodes after an upgrade', () => {
+  const installed = nextSteps(['0001_pg_keeper-0.1.0', '0002_pg_keeper-0.2.0']).join('\n');
+  assert.match(installed, /grants\.sql.*pgkeeper worker.*pgkeeper\.add_node/s);
+  assert.ok(existsSync(/ -f '?(.*grants\.sql)/.exec(installed)?.[1] ?? ''));
+  const upgraded = nextSteps(['0002_pg_keeper-0.2.0']).join('\n');
+  assert.match(upgraded, /grants\.sql.*pgkeeper check.*Restart the workers/s);
+  assert.doesNotMatch(upgraded, /add.node/);
 });
 
 test('events takes -f for --follow and -n for --limit', () => {

@@ -141,7 +141,7 @@ test('what stands against a command is told together; the command line counts fi
   assert.equal(both?.exitCode, 4);
   assert.deepEqual(
     [both.message, ...both.hints],
-    ['2 things stand against this:', '- a', '  mend a', '- b', '  mend b'],
+    ['2 problems prevent this:', '- a', '  mend a', '- b', '  mend b'],
   );
   assert.equal((await told(refuse(3, 'a'), refuse(4, 'b'), refuse(2, 'c')))?.exitCode, 2);
   const broken = () => {
@@ -155,7 +155,7 @@ test('before work on a node it is said which votes are missing, and whether a ma
   const unheld = clusterOf({ n3: { look: { voteHolder: null } } });
   assert.match(
     missingVotes(unheld, 'n2') ?? '',
-    /^n1 holds 2 of 3 votes, that of n3 not; without n2 only 1 would be left and 2 are needed, so the master could not/,
+    /^n1 holds 2 of 3 votes \(missing: n3\); without n2 only 1 would be left and 2 are needed, so the master could not/,
   );
   assert.equal(missingVotes(unheld, 'n3'), null, 'without it nothing more is lost');
   const twoVoters = [voterOf('n1', 1), voterOf('n2', 2)];
@@ -167,9 +167,9 @@ test('before work on a node it is said which votes are missing, and whether a ma
   const two = clusterOf({ n2: { look: { voteHolder: null } }, n3: { failure: gone } });
   assert.match(
     missingVotes(two, 'n3') ?? '',
-    /holds 1 of 3 votes, that of n2, n3 not; without n3 only 1 would/,
+    /holds 1 of 3 votes \(missing: n2, n3\); without n3 only 1 would/,
   );
-  assert.match(missingVotes(clusterOf({ n3: { failure: gone } }), 'n2') ?? '', /that of n3 not/);
+  assert.match(missingVotes(clusterOf({ n3: { failure: gone } }), 'n2') ?? '', /\(missing: n3\)/);
   const five = ['n1', 'n2', 'n3', 'n4', 'n5'].map((name, i) => voterOf(name, i + 1));
   const of = { voters: five, nodes: five };
   assert.match(

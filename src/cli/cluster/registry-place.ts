@@ -1,8 +1,10 @@
 /** A command finds no registry that it can read: where the registry is, how to get one, or who has locked it. */
+
 import type pg from 'pg';
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
 import { keepsReadersOut } from '../../postgres/look.js';
 import type { Session } from '../connection/session.js';
+import { installHint } from '../connection/sql-failure.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 
 const undefinedObject: ReadonlySet<string> = new Set(['42P01', '42883', '3F000']);
@@ -32,10 +34,7 @@ export async function missingObjects(session: Session): Promise<CommandFailure> 
   return new CommandFailure(
     exitCodes.failed,
     `the pgkeeper objects are not in database "${rows[0]?.db ?? ''}"`,
-    [
-      'If they are in another database, name it with -d.',
-      `To install them, on the master: CREATE EXTENSION pg_keeper CASCADE; or: pgkeeper migrate -d ...`,
-    ],
+    ['If they are in another database, name it with -d.', installHint],
   );
 }
 

@@ -69,7 +69,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
 
 async function show(cluster: TestCluster, progress: Progress): Promise<void> {
   await cluster.create();
-  progress.step('a client begins to write, one row after the other');
+  progress.step('a client begins to write, one row at a time');
   await createWritesTable(cluster.node('n1').server);
   const writer = new Writer({ servers: cluster.nodes.map(({ server }) => server), number: 1, pauseMs: 1 });
   writer.start();
@@ -147,7 +147,7 @@ async function keepRunning(cluster: TestCluster): Promise<void> {
   print(`  ${ownProgram()} explain -d "${conninfos[0]}"`);
   for (const { name, server } of cluster.nodes)
     print(`  kill -9 $(head -1 ${server.dataDirectory}/postmaster.pid)   # ${name} dies`);
-  print('Nobody starts a worker again that you kill here, as systemd would. By hand:');
+  print('There is no systemd here to restart a worker that you kill. To start one by hand:');
   for (const { name, worker } of cluster.nodes) {
     print(`  ${name}: pid ${worker.pid}, log ${worker.logPath}`);
     print(`    ${ownProgram()} ${worker.command.map(shellWord).join(' ')}`);

@@ -57,7 +57,7 @@ async function refuseStranger(client: pg.Client, node: string | undefined): Prom
     const there = names.length === 0 ? '' : `; there are ${names.join(', ')}`;
     throw new CommandFailure(
       exitCodes.usage,
-      `no node is registered as ${node}, and no event is of that name${there}`,
+      `no node is registered as ${node}, and there are no events for that name${there}`,
     );
   } catch (error) {
     throw sqlFailure(error);

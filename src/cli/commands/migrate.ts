@@ -4,9 +4,11 @@ import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/mi
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { connectionFailure, connectTimeoutMs, withSession } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
+import { shellWord } from '../terminal/command-advice.js';
 import { confirm } from '../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
+import { shippedFile } from '../terminal/version.js';
 
 export interface MigrateOptions extends ConnectionOptions {
   readonly down?: boolean;
@@ -40,10 +42,29 @@ function confirmed({ yes }: MigrateOptions): (nodes: readonly string[]) => Promi
     const [first] = nodes;
     if (first === undefined || yes === true || !process.stdin.isTTY) return;
     say(
-      `these nodes are registered: ${nodes.join(', ')}. With the registry and its events their failover goes too; the servers run on.`,
+      `these nodes are registered: ${nodes.join(', ')}. Removing the registry deletes its events and ends automatic failover. The servers keep running.`,
     );
     await confirm(first);
   };
+}
+
+/** The steps that follow in docs/install.md, or in docs/planned-work.md after an upgrade. */
+export function nextSteps(migrations: readonly string[]): readonly string[] {
+  const grants = shellWord(shippedFile('deploy/grants.sql'));
+  const isFirstInstall = migrations.some((name) => name.startsWith('0001_'));
+  if (!isFirstInstall)
+    return [
+      'next (see docs/planned-work.md):',
+      `  1. Unless the workers' role is a superuser: psql -v role=ROLE -f ${grants}`,
+      '  2. Run pgkeeper check on each host.',
+      '  3. Restart the workers, standbys first.',
+    ];
+  return [
+    'next (see docs/install.md):',
+    `  1. Create the workers' role, then set its password: psql -v role=pgkeeper -f ${grants}`,
+    '  2. Start pgkeeper worker on each host.',
+    "  3. Register the nodes, the master first: SELECT pgkeeper.add_node('NAME', 'CONNINFO');",
+  ];
 }
 
 function report(outcome: MigrationOutcome, options: MigrateOptions): ExitCode {
@@ -53,7 +74,7 @@ function report(outcome: MigrationOutcome, options: MigrateOptions): ExitCode {
   else if (options.down === true) say(`removed: ${outcome.migrations.join(', ')}`);
   else {
     say(`installed: ${outcome.migrations.join(', ')}`);
-    say('next: pgkeeper add-node NAME CONNINFO, the master first');
+    for (const line of nextSteps(outcome.migrations)) say(line);
   }
   return exitCodes.done;
 }

@@ -26,7 +26,7 @@ export async function runMaintenance(
   options: MaintenanceOptions,
 ): Promise<ExitCode> {
   if (wanted !== 'on' && wanted !== 'off')
-    throw new CommandFailure(exitCodes.usage, `maintenance is "on" or "off", not "${wanted}"`);
+    throw new CommandFailure(exitCodes.usage, `maintenance must be "on" or "off", not "${wanted}"`);
   const values = [node, wanted === 'on', options.acceptNoCandidate === true];
   const { changed, warning } = await onMaster(conninfoOf(options), async (session) => ({
     changed: await call(session, 'pgkeeper.set_maintenance($1, $2, $3)', values),
@@ -36,7 +36,7 @@ export async function runMaintenance(
     printJson({ node, maintenance: wanted === 'on', changed, warnings: warning === null ? [] : [warning] });
   const what =
     wanted === 'on'
-      ? 'is in maintenance: no candidate, and its worker leaves its server as it is'
+      ? 'is in maintenance: it will not be promoted, and its worker leaves its server alone'
       : 'is not in maintenance';
   say(`${node} ${what}${changed ? '' : ', as before'}`);
   if (warning !== null) say(`warning: ${warning}`);
@@ -62,14 +62,14 @@ export function missingVotes(cluster: ClusterPoll, node: string): string | null 
     left < needed
       ? `without ${node} only ${left} would be left and ${needed} are needed, so the master could not acknowledge commits`
       : `without ${node} ${left} would be left, ${needed} are needed`;
-  return `${master ?? 'the master'} holds ${held} of ${voters.length} votes, that of ${missing.join(', ')} not; ${outcome}. Before you stop it wait until pgkeeper status shows all of them held`;
+  return `${master ?? 'the master'} holds ${held} of ${voters.length} votes (missing: ${missing.join(', ')}); ${outcome}. Before you stop ${node}, wait until pgkeeper status shows all votes held`;
 }
 
 export async function runPriority(node: string, wanted: string, options: NodePlanOptions): Promise<ExitCode> {
   if (!/^(\d{1,7}|default)$/.test(wanted))
     throw new CommandFailure(
       exitCodes.usage,
-      `the priority is a number from 0 on, or "default", not "${wanted}"`,
+      `the priority must be a whole number, 0 or more, or "default", not "${wanted}"`,
     );
   const priority = wanted === 'default' ? null : Number(wanted);
   const warnings: string[] = [];
@@ -78,7 +78,7 @@ export async function runPriority(node: string, wanted: string, options: NodePla
     return call(session, 'pgkeeper.set_priority($1, $2)', [node, priority]);
   });
   if (options.json === true) printJson({ node, priority, changed, warnings });
-  const text = priority === null ? 'that of its settings' : String(priority);
+  const text = priority === null ? 'taken from its settings' : String(priority);
   say(`priority of ${node} is ${text}${changed ? '' : ', as before'}`);
   for (const warning of warnings) say(`warning: ${warning}`);
   return exitCodes.done;

@@ -99,7 +99,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
       'select system_identifier::text as id from pg_control_system()',
     );
     say(
-      `its server keeps a copy of the conninfos; on it: DELETE FROM pgkeeper_witness.kept WHERE system_identifier = '${rows[0]?.id}'`,
+      `the witness still has a copy of the conninfos; to remove it, run there: DELETE FROM pgkeeper_witness.kept WHERE system_identifier = '${rows[0]?.id}'`,
     );
     return code;
   });
@@ -116,7 +116,7 @@ async function warnOfTwoNodes(session: Session): Promise<void> {
 async function otherKindHint(client: pg.Client, other: VoterKind, name: string | undefined): Promise<string> {
   const { rows } = await client.query(`select from pgkeeper.${other}_info where name = $1`, [name]);
   if (rows.length > 0) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
-  return 'pgkeeper status shows the nodes and witnesses there are.';
+  return 'pgkeeper status lists the registered nodes and witnesses.';
 }
 
 export function timeoutOf(options: Pick<NodeOptions, 'timeout'>): number {
@@ -209,8 +209,8 @@ function finish(outcome: Outcome, waited: Waited, options: NodeOptions): ExitCod
   else {
     throw new CommandFailure(
       exitCodes.timeout,
-      `${outcome.node} is ${what}, but the master's worker has not taken that in within ${options.timeout}`,
-      ['pgkeeper status and the log of that worker say more; there is no need to repeat this command.'],
+      `${outcome.node} is ${what}, but the master's worker has not applied the change within ${options.timeout}`,
+      ['See pgkeeper status and the log of that worker; there is no need to repeat this command.'],
     );
   }
   return exitCodes.done;

@@ -65,15 +65,17 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
       if (knows * 2 > voters) {
         if (options.json === true) printJson({ paused: true, changed, known_to: knows, voters });
         say(
-          `${changed ? 'the cluster is paused' : 'the cluster was paused already'}; ${knows} of ${voters} voters know: nobody is promoted or fenced by itself until pgkeeper resume`,
+          `${changed ? 'the cluster is paused' : 'the cluster was paused already'}; ${knows} of ${voters} voters have stored the pause. Automatic failover is off until pgkeeper resume`,
         );
         return exitCodes.done;
       }
       if (performance.now() > until)
         throw new CommandFailure(
           exitCodes.timeout,
-          `the pause is written, but only ${knows} of ${voters} voters know of it after ${options.timeout}`,
-          ['It counts once a majority has it. pgkeeper status shows who is missing.'],
+          `the pause is written, but only ${knows} of ${voters} voters have stored it after ${options.timeout}`,
+          [
+            'The pause takes effect once a majority has stored it. pgkeeper status shows which voters are missing.',
+          ],
         );
       await delay(pollMs);
     }
@@ -89,8 +91,8 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
       if (performance.now() > until)
         throw new CommandFailure(
           exitCodes.timeout,
-          `the pause is not over after ${options.timeout}: it ends by the hand of a master's worker that holds its votes`,
-          ['pgkeeper status shows the votes, pgkeeper explain what blocks a promotion.'],
+          `the pause is not over after ${options.timeout}: only the worker of a master that holds a majority of the votes can end it`,
+          ['pgkeeper status shows the votes, and pgkeeper explain shows what blocks a promotion.'],
         );
       await delay(pollMs);
     }

@@ -7,7 +7,7 @@ export function failureText({ kind, message }: Failure): string {
   if (/ENOENT/.test(message)) return `no such socket (${message})`;
   if (kind === 'refused') return `connection refused${addressIn(message)}`;
   if (kind === 'timeout') return 'no answer in time';
-  if (kind === 'unreachable') return `no way to that host${addressIn(message)}`;
+  if (kind === 'unreachable') return `no route to host${addressIn(message)}`;
   return message;
 }
 

@@ -25,7 +25,11 @@ function exitCodeOf(sqlState: string): ExitCode {
 
 /** The hint for missing privileges. A role that only reads the views needs fewer grants. */
 export const grantsHint =
-  'Use a superuser, or a role that was given the grants of deploy/grants.sql (for the views in SQL alone those of docs/monitoring.md).';
+  'Use a superuser, or a role that was given the grants of deploy/grants.sql. To only read the SQL views, see docs/monitoring.md.';
+
+/** migrate comes first, because CREATE EXTENSION needs files that the npm package does not install. */
+export const installHint =
+  'To install them, on the master: pgkeeper migrate -d ...; or, if the extension files are installed: CREATE EXTENSION pg_keeper CASCADE;';
 
 const missingObject: ReadonlySet<string> = new Set(['3F000', '42P01', '42883']);
 
@@ -40,8 +44,8 @@ export function sqlFailure(error: unknown): CommandFailure {
   if (missingObject.has(sqlState) && /pgkeeper/.test(message)) {
     return new CommandFailure(exitCodes.failed, 'the pgkeeper objects are not in this database', [
       'If they are in another database, name it with -d.',
-      'To install them, on the master: CREATE EXTENSION pg_keeper CASCADE; or: pgkeeper migrate -d ...',
-      'If they are here, they are older than this program: ALTER EXTENSION pg_keeper UPDATE; or: pgkeeper migrate -d ...',
+      installHint,
+      'If they are here, they are older than this program. To upgrade them: pgkeeper migrate -d ...; or: ALTER EXTENSION pg_keeper UPDATE;',
     ]);
   }
   // Functions that query another server bring their own hint about the privilege that is missing there.

@@ -10,7 +10,7 @@ const boundMs = 2000;
 
 export const whyUnseen = 'the processes of this server cannot be seen from here';
 export const howToSee =
-  'A worker runs on the host of its server, as the same user, in the same PID and user namespace: no PrivateUsers= in its unit, no container of its own without shared processes.';
+  'Run the worker on the host of its server, as the same user, in the same PID and user namespace: no PrivateUsers= in its unit, and no separate container unless it shares the PID namespace.';
 
 /** Is the backend of this session visible in the local process list? */
 export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {

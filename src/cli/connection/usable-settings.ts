@@ -27,9 +27,9 @@ export function usableSettings(loaded: LoadedSettings): Settings {
     const { message } = unreachable(ownConninfo, server.failure);
     throw new CommandFailure(
       exitCodes.cannotConnect,
-      `${message}; without it its data directory is not known`,
+      `${message}; while the server is down, its data directory is not known`,
       [
-        'Give the data directory with -D, PGDATA or PGKEEPER_DATA_DIRECTORY, so that the worker can start first.',
+        'Give the data directory with -D, PGDATA or PGKEEPER_DATA_DIRECTORY, so that the worker can start before the server.',
       ],
     );
   }
@@ -44,7 +44,7 @@ export function usableSettings(loaded: LoadedSettings): Settings {
       exitCodes.usage,
       `the data directory ${settings.dataDirectory} is not here, or this user may not read it`,
       [
-        'The worker runs on the host of its server, as the user that owns the data directory (or root).',
+        'Run the worker on the host of its server, as the user that owns the data directory (or root).',
         ...[strangersHint(settings.dataDirectory, ownCall()) ?? []].flat(),
       ],
     );

@@ -6,10 +6,10 @@ import { CommandFailure, exitCodes } from './exit-codes.js';
 export async function confirm(node: string): Promise<void> {
   if (!process.stdin.isTTY)
     throw new CommandFailure(exitCodes.usage, 'there is no terminal to confirm on', [
-      'Say --yes if this is what you want.',
+      'Pass --yes to skip the confirmation.',
     ]);
   const question = createInterface({ input: process.stdin, output: process.stderr });
-  const typed = await question.question(`Type ${node} to go on: `);
+  const typed = await question.question(`Type ${node} to continue: `);
   question.close();
   if (typed.trim() !== node) throw new CommandFailure(exitCodes.failed, 'not confirmed; nothing was done');
 }

@@ -38,7 +38,7 @@ function together(found: readonly CommandFailure[], what: string): CommandFailur
   const exitCode = order.find((code) => found.some((one) => one.exitCode === code)) ?? exitCodes.failed;
   return new CommandFailure(
     exitCode,
-    `${found.length} things stand against ${what}:`,
+    `${found.length} problems prevent ${what}:`,
     found.flatMap(({ message, hints }) => [`- ${message}`, ...hints.map((hint) => `  ${hint}`)]),
   );
 }

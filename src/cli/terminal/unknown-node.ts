@@ -6,7 +6,7 @@ import { CommandFailure, exitCodes } from './exit-codes.js';
 export function unknownNode(registry: Registry | null, name: string): CommandFailure {
   const names = (registry?.nodes ?? []).filter(({ kind }) => kind === 'node').map((node) => node.name);
   return names.length === 0
-    ? new CommandFailure(exitCodes.usage, `no node is registered as ${name}, nor any other`, [
+    ? new CommandFailure(exitCodes.usage, `no node is registered as ${name}; the registry is empty`, [
         'On the master: pgkeeper add-node NAME CONNINFO',
       ])
     : new CommandFailure(exitCodes.usage, `no node is registered as ${name}; there are ${names.join(', ')}`);

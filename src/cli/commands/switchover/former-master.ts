@@ -46,7 +46,7 @@ async function lookAt(conninfo: string): Promise<string | null> {
       async (client) => {
         const { rows } = await queryWithDeadline(client, pollSql, [], answerMs);
         const row = rows[0] as { readonly standby: boolean; readonly streams: boolean } | undefined;
-        if (row?.standby !== true) return 'its server is no standby';
+        if (row?.standby !== true) return 'its server is not a standby';
         return row.streams ? null : 'its server is a standby that does not stream yet';
       },
     );
@@ -58,5 +58,5 @@ async function lookAt(conninfo: string): Promise<string | null> {
 export function backLine({ name, back, waitedMs, seen }: Return): string {
   return back
     ? `${name} is back as a standby after ${(waitedMs / 1000).toFixed(1)} s`
-    : `${name} is not back yet: ${seen}. Its worker brings it back; pgkeeper status on the new master shows it`;
+    : `${name} is not back yet: ${seen}. Its worker will bring it back; watch pgkeeper status on the new master`;
 }

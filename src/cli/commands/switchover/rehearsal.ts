@@ -66,7 +66,7 @@ function refuseTarget(registry: Registry, target: string): void {
     throw unknownNode(registry, target);
   if (registry.master === target)
     throw new CommandFailure(exitCodes.usage, `${target} is the master already`, [
-      'Name a standby, or nobody: then the best one is taken.',
+      'Name a standby, or leave out the name to get the best one.',
     ]);
 }
 
@@ -85,8 +85,8 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
     ),
     general(
       registry.master !== null && workerStateOf(cluster, registry.master) !== null,
-      'its worker is seen',
-      'no worker is seen beside the master',
+      "the master's worker is running",
+      'no worker is seen on the master',
     ),
     general(
       request === null,
@@ -97,8 +97,8 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
       target !== null || pauseOf(registry) === null,
       pauseOf(registry) === null
         ? 'the cluster is not paused'
-        : 'the target is named, though the cluster is paused',
-      'the cluster is paused, so no target is chosen by itself',
+        : 'the cluster is paused, but a switchover to a named node is allowed',
+      'the cluster is paused, so you must name the target',
     ),
   ];
   const isReady = checks.every(({ ok }) => ok);

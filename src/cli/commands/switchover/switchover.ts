@@ -71,7 +71,7 @@ export async function runSwitchover(
 /** On Ctrl-C, says that the request keeps running, and then lets the signal end the process. */
 function tellIfInterrupted(id: number): () => void {
   const tell = () => {
-    say(`\nrequest ${id} goes on; SELECT * FROM pgkeeper.requests shows what becomes of it`);
+    say(`\nrequest ${id} keeps running; SELECT * FROM pgkeeper.requests shows its state`);
     process.kill(process.pid, 'SIGINT');
   };
   process.once('SIGINT', tell);
@@ -103,7 +103,7 @@ export async function untilFinished(
         const request = await readRequest(session, id, Math.min(silentMs, answerBoundMs(until)));
         if (request !== null && request.state !== said) {
           said = request.state;
-          if (!isFinished(said)) tell(`${said}: ${request.reason || 'the worker has not taken it up yet'}`);
+          if (!isFinished(said)) tell(`${said}: ${request.reason || 'the worker has not started on it yet'}`);
         }
         if (request !== null && isFinished(request.state)) return request;
         if (request !== null) {
@@ -144,7 +144,7 @@ async function finish(
 ): Promise<ExitCode> {
   if (request === null) {
     throw new CommandFailure(exitCodes.timeout, `request ${id} is not finished after ${options.timeout}`, [
-      'It goes on; pgkeeper status shows it while it is open, pgkeeper events what became of it.',
+      'The request keeps running. pgkeeper status shows it while it is open, and pgkeeper events shows the result.',
     ]);
   }
   const { target, state } = request;
@@ -158,7 +158,7 @@ async function finish(
   const code =
     state === 'refused' ? exitCodes.refused : state === 'timed-out' ? exitCodes.timeout : exitCodes.failed;
   throw new CommandFailure(code, `switchover ${state}: ${reason}`, [
-    'pgkeeper switchover --dry-run shows every check; pgkeeper events tells what happened.',
+    'pgkeeper switchover --dry-run shows every check; pgkeeper events shows what happened.',
   ]);
 }
 
