@@ -178,7 +178,7 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     old.worker.start();
     const request = await untilFinished(old, id);
     assert.equal(request.state, 'failed');
-    assert.match(request.reason, /its worker was started anew/);
+    assert.match(request.reason, /its worker was restarted/);
     await untilAllWrite();
     await three.cluster.untilSettled(old.name);
     await assertNoneHurt(old);

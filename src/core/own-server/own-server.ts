@@ -133,7 +133,7 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
             turn,
             master,
             'rewind-or-copy',
-            'the last one broke off and the server does not start',
+            'the last rewind or copy was interrupted, and the server does not start',
           );
         role.server = 'starting';
         turn.effects.push({ kind: 'start-server', as: 'standby' });

@@ -80,7 +80,7 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
   }
   const beforeWrite = change.phase === 'hold' || change.phase === 'prove' || change.phase === 'flush';
   if (beforeWrite && k.now - change.since > holdBoundMs)
-    return abandon(k, turn, master, `not through in ${holdBoundMs} ms${unprovenText(change)}`);
+    return abandon(k, turn, master, `not finished within ${holdBoundMs} ms${unprovenText(change)}`);
   if (beforeWrite) wake(k, turn, change.since + holdBoundMs + 1);
   if (change.phase === 'hold' && !change.sent) {
     change.sent = send(k, turn, link, { kind: 'set-names', names: holdNames });
@@ -170,7 +170,8 @@ export function ingestSyncChange(k: Keeper, turn: Turn, master: Master, arrived:
   const { command, answer } = arrived;
   if (command.kind === 'set-names' && answer.kind === 'busy') {
     // The configuration files have an error. No setting takes effect until an operator fixes it.
-    if (change.phase === 'hold') abandon(k, turn, master, answer.detail ?? 'the names did not take effect');
+    if (change.phase === 'hold')
+      abandon(k, turn, master, answer.detail ?? 'synchronous_standby_names did not take effect');
     else change.sent = false;
   } else if (change.phase === 'hold' && command.kind === 'set-names') enter(change, 'prove');
   else if (change.phase === 'prove' && answer.kind === 'proven') {

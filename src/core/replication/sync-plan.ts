@@ -151,6 +151,7 @@ export function nextSyncStep(current: SyncRow, desired: SyncRow): SyncStep | nul
 
 export function describeSync(row: SyncRow): string {
   if (row.wished === 0) return 'off';
-  const members = `{${row.members.join(', ')}}`;
-  return row.needed === 0 ? `degraded, R = ${members}` : `${row.needed} of ${members}`;
+  const members = row.members.join(', ');
+  if (row.needed > 0) return `${row.needed} of {${members}}`;
+  return members === '' ? 'degraded' : `degraded (last synchronous standbys: ${members})`;
 }

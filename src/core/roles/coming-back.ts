@@ -113,7 +113,13 @@ function unfence(k: Keeper, turn: Turn, stray: Stray): boolean {
   // The history is known only when all WAL is replayed. The wait is limited, because replay may hang.
   const unknown = isOtherHistory(ours, theirs) && !isSettled(ours);
   if (unknown && !due(k, turn, until)) return true;
-  return rejoin(k, turn, stray, modeFor(unknown || otherHistory), 'fenced, and a newer master exists');
+  return rejoin(
+    k,
+    turn,
+    stray,
+    modeFor(unknown || otherHistory),
+    'this server is fenced, and a newer master exists',
+  );
 }
 
 function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
@@ -156,7 +162,9 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
     );
   // With the same history a rewind fixes nothing. An operator must check privileges and the network.
   if (wal === 'asking' || (!lacksPromotion && !otherHistory)) return false;
-  const why = isSettled(ours) ? 'does not stream from the master' : 'cannot replay what the master sends';
+  const why = isSettled(ours)
+    ? 'this server does not stream from the master'
+    : 'this server cannot replay what the master sends';
   return rejoin(k, turn, stray, modeFor(isOtherHistory(ours, stray.theirs)), why);
 }
 

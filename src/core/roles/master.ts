@@ -208,7 +208,7 @@ function lapse(k: Keeper, turn: Turn, m: Master): void {
   const syncInEffect = (registry?.syncNeeded ?? 0) > 0;
   note(k, turn, 'lease-lapsed', {
     ...details,
-    what: syncInEffect ? 'holding commits and asking again' : 'fencing this server',
+    what: syncInEffect ? 'holding commits and asking for the votes again' : 'fencing this server',
   });
   reclaimOrRetire(k, turn, m);
 }

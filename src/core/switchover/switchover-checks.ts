@@ -41,8 +41,8 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
   const node = registry.nodes.find(({ name }) => name === target);
   check(
     voter?.kind === 'node' && node?.kind === 'node',
-    `${target} is a node with a vote`,
-    node === undefined ? `${target} is not registered` : `${target} is no node with a vote (yet)`,
+    `${target} is a voting node`,
+    node === undefined ? `${target} is not registered` : `${target} is a witness, or is not a voter yet`,
   );
   check(
     !isInMaintenance(registry, target),
@@ -56,14 +56,14 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
     check(
       priority > 0,
       `priority of ${target} is ${priority}`,
-      `priority of ${target} is 0: never master; pgkeeper priority ${target} 100 would allow it`,
+      `priority of ${target} is 0, so it cannot become master; raise it first: pgkeeper priority ${target} 100`,
     );
     check(
       standby.inRecovery && !standby.fenced && !isOtherHistory(standby, master),
-      `${target} is a standby of this history`,
-      `${target} is ${standby.fenced ? 'fenced' : standby.inRecovery ? 'of another history' : 'writable'}; its own worker brings it back`,
+      `${target} is a standby and has not diverged`,
+      `${target} is ${standby.fenced ? 'fenced' : standby.inRecovery ? 'on a diverged timeline' : 'writable'}; wait until its worker has rejoined it`,
     );
-    check(!standby.replayPaused, `${target} replays`, `replay is paused on ${target}`);
+    check(!standby.replayPaused, `replay is not paused on ${target}`, `replay is paused on ${target}`);
   }
   const row = streamOf(master, target);
   check(
@@ -77,29 +77,29 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
     check(
       lag < nearBytes,
       `${target} is ${lag > 0n ? lag : 0n} bytes behind ${formatLsn(master.received)}`,
-      `${target} is ${lag} bytes behind; less than ${nearBytes} are needed`,
+      `${target} is ${lag} bytes behind; the lag must be under ${nearBytes} bytes`,
     );
     const replay = behind(standby?.replayed ?? row.replayLsn);
     check(
       replay < nearBytes,
       `${target} has replayed what it has received`,
-      `${target} has ${replay} bytes to replay; less than ${nearBytes} are needed`,
+      `${target} has ${replay} bytes to replay; the replay lag must be under ${nearBytes} bytes`,
     );
   }
   check(
     facts.workerSeen,
-    `a worker runs beside ${target}`,
-    `no worker is seen beside ${target}; start it (pgkeeper worker)`,
+    `the worker of ${target} is running`,
+    `the worker of ${target} is not connected; start it (pgkeeper worker)`,
   );
   check(
     held.has(target),
-    `its vote is held by ${registry.master}`,
-    `its vote is not held by ${registry.master}; a server that has just started gives it when it is lease_ttl old`,
+    `${registry.master} holds the vote of ${target}`,
+    `${registry.master} does not hold the vote of ${target}; a server votes only after it has been up for lease_ttl`,
   );
   check(
     registry.syncWished === 0 || registry.syncNeeded > 0,
-    'synchronous replication is as wished',
-    'synchronous replication is degraded: nobody could take over before the old master is back; it ends some seconds after a standby streams again',
+    'synchronous replication is not degraded',
+    'synchronous replication is degraded: no node could take over until the old master is back; retry a few seconds after a standby streams again',
   );
   // Judge by the sent position. Clients like pg_receivewal report their flush position only every 10 s, but
   // at once when the server stops.
@@ -107,15 +107,15 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
   const slow = others.filter(({ sentLsn }) => sentLsn !== null && master.received - sentLsn >= nearBytes);
   check(
     slow.length === 0,
-    'nobody else holds up the stop of the server',
-    `${slow.map(({ name }) => name).join(', ')} is far behind: the server stops only when whoever streams from it has everything`,
+    'no other replication client would delay the shutdown of the master',
+    `${slow.map(({ name }) => name).join(', ')} is far behind: the master can shut down only when every replication client has all its WAL`,
   );
   const left = registry.voters.filter(({ name }) => name !== registry.master && held.has(name)).length;
   const needed = neededOf(registry, quorum);
   check(
     left >= needed,
-    `${left} of ${registry.voters.length} votes are there without ${registry.master}, ${needed} needed`,
-    `without ${registry.master} only ${left} of ${registry.voters.length} votes are there, ${needed} are needed; wait for those of servers that have just started, or bring another node or a witness first`,
+    `${left} of ${registry.voters.length} votes remain without ${registry.master}, ${needed} needed`,
+    `without ${registry.master} only ${left} of ${registry.voters.length} votes are there, ${needed} are needed; wait until recently started servers can vote, or add a node or a witness first`,
   );
   return checks;
 }

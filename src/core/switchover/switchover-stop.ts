@@ -49,7 +49,8 @@ export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverS
   if (role.server === 'stopping') return 'wait';
   const link = linkOf(k, handover.target);
   const { end } = handover;
-  if (link === undefined || end === null) return breakOff(k, turn, role, 'the target is gone');
+  if (link === undefined || end === null)
+    return breakOff(k, turn, role, `${handover.target} is no longer in the cluster`);
   const shown = seenSince(link, handover.phaseAt) ? link.obs : null;
   if (shown !== null && !shown.inRecovery) return 'retire';
   if (shown !== null && shown.received > end) {
@@ -68,7 +69,7 @@ export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverS
       role,
       shown === null
         ? `${handover.target} does not answer`
-        : `${handover.target} has ${formatLsn(shown.received)} only, the end is ${formatLsn(end)}`,
+        : `${handover.target} has received WAL only up to ${formatLsn(shown.received)}, and the master stopped at ${formatLsn(end)}`,
     );
   observe(k, turn, link, 3);
   wake(k, turn, k.now + 3);
@@ -109,7 +110,7 @@ export function ingestHandoverStop(k: Keeper, turn: Turn, role: Down, event: Kee
   if (handover === undefined) return 'wait';
   if (event.kind === 'server-stopped' && role.server === 'stopping') {
     if (!event.ok || event.end === null) {
-      return breakOff(k, turn, role, event.ok ? 'its end was not clean' : event.detail);
+      return breakOff(k, turn, role, event.ok ? 'the master did not shut down cleanly' : event.detail);
     }
     note(k, turn, 'handover-stopped', {
       target: handover.target,

@@ -42,7 +42,7 @@ export function judgeRequest(
 ): Verdict {
   if (!m.filesWork)
     return refused(
-      `the configuration files of ${k.settings.name} have a mistake, and it could not come back; pgkeeper check names the line`,
+      `the configuration files of ${k.settings.name} contain an error, so it could not restart; pgkeeper check names the line`,
     );
   const settled = isAtRest(m, registry);
   if (!settled && !late) return { kind: 'wait' };
@@ -59,9 +59,9 @@ export function judgeRequest(
   if (target === null && !late && isDegraded && names.some((name) => streamOf(obs, name) !== undefined))
     return { kind: 'wait' };
   if (target === null && !late && isStreamOnItsWay(k, turn, obs, names, since)) return { kind: 'wait' };
-  if (!settled) return refused('another change of the registry does not end');
+  if (!settled) return refused('another change of the cluster state has not finished');
   if (pauseOf(registry) !== null && request.target === null)
-    return refused('the cluster is paused, so no target is chosen by itself');
+    return refused('the cluster is paused, so the target must be named');
   if (target !== null) return { kind: 'target', target };
   if (asked.length === 0) return refused(`${request.target} is not registered`);
   return refused(judged.map(({ problem }) => problem).join('; '));

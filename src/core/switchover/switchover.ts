@@ -71,11 +71,12 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
       decideCheck(k, turn, m, h, request, registry, obs);
       return false;
     case 'accept':
-      if (!h.sent) h.sent = write(k, turn, h, 'running', `taken up by ${k.settings.name}`);
+      if (!h.sent) h.sent = write(k, turn, h, 'running', `accepted by ${k.settings.name}`);
       return false;
     case 'checkpoint':
       if (h.sent) {
-        if (due(k, turn, h.since + checkpointBoundMs)) fail(k, turn, h, 'the checkpoint does not end');
+        if (due(k, turn, h.since + checkpointBoundMs))
+          fail(k, turn, h, 'the checkpoint did not finish in time');
         return false;
       }
       h.sent = true;
@@ -143,8 +144,8 @@ function judgeLeftover(k: Keeper, turn: Turn, h: Handover, request: OpenRequest,
   }
   const isMaster = `${name} is master of epoch ${registry.epoch}`;
   const why = {
-    asked: `it was asked in epoch ${request.epoch}, and ${isMaster}; ask again if it is still wanted`,
-    running: `it was broken off: ${isMaster}, its worker was started anew meanwhile`,
+    asked: `it was requested in epoch ${request.epoch}, and now ${isMaster}; request it again if you still want it`,
+    running: `it was interrupted: ${isMaster}, and its worker was restarted meanwhile`,
     'handing-over': `${k.handoverTrouble ?? `${request.target} did not take over`}; ${isMaster}`,
   };
   k.handoverTrouble = null;
@@ -185,7 +186,8 @@ function decidePause(k: Keeper, turn: Turn, m: Master, h: Handover, registry: Re
     return;
   }
   if (!isAtRest(m, registry)) {
-    if (due(k, turn, h.since + checkBoundMs)) fail(k, turn, h, 'another change of the registry does not end');
+    if (due(k, turn, h.since + checkBoundMs))
+      fail(k, turn, h, 'another change of the cluster state has not finished');
     return;
   }
   h.sent = true;
@@ -216,7 +218,7 @@ function decideMark(
   if (target === null) return false;
   if (h.sent) return true;
   if (due(k, turn, h.since + checkBoundMs)) {
-    fail(k, turn, h, 'another change of the registry does not end');
+    fail(k, turn, h, 'another change of the cluster state has not finished');
     return false;
   }
   if (m.change !== null || m.pending !== null || !looked(k, turn, h.since, [target])) return false;
@@ -250,8 +252,8 @@ function decideReach(k: Keeper, turn: Turn, h: Handover, registry: Registry, obs
   }
   if (due(k, turn, h.since + reachBoundMs)) {
     const who = reached ? late.join(', ') : target;
-    const why = reached ? '; a delay, a pause or a long query holds up its replay' : '';
-    const missed = `did not ${reached ? 'replay' : 'get'} the row of this switchover`;
+    const why = reached ? '; an apply delay, a replay pause or a long query is blocking its replay' : '';
+    const missed = `did not ${reached ? 'replay' : 'receive'} the switchover request`;
     fail(k, turn, h, `${who} ${missed} within ${reachBoundMs} ms${why}`);
     return false;
   }
@@ -282,7 +284,7 @@ export function ingestHandover(
       k,
       turn,
       h,
-      `a checkpoint takes ${Math.round(tookMs)} ms, also the ${checkpointTries}th in a row: the stop would take as long`,
+      `${checkpointTries} checkpoints in a row were slow, the last took ${Math.round(tookMs)} ms; the shutdown would take as long`,
     );
   }
   if (event.kind === 'pools-paused' && h.phase === 'pause' && h.sent) {
