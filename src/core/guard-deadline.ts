@@ -1,6 +1,6 @@
 /**
- * Until when the own server may go on if nothing more is heard of this worker. The guard, a process of its own, ends the
- * server then: a worker that was killed or hangs cannot do it any more.
+ * The guard's deadline: how long the local server may keep running if this worker goes silent. The guard is a
+ * separate process, so it can kill the server even after the worker has hung or died.
  */
 import { isUndecided, mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLaterTimeline } from './election/overtaken.js';
@@ -14,31 +14,36 @@ import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from './mode
 import { mustFence, silenceBoundMs } from './own-server/own-server.js';
 
 export type GuardOrder =
-  /** End the server at `at` (the worker's monotonic ms) unless told otherwise before. */
+  /** Kill the server at `at` (the worker's monotonic time, ms) unless another order arrives first. */
   | {
       readonly kind: 'end-at';
       readonly at: number;
       readonly syncWished: boolean;
-      /** A lease stands behind it. What is only hoped for never moves an earlier deadline back. */
+      /** The deadline is backed by a lease. An unproven deadline never postpones an earlier one. */
       readonly proven: boolean;
     }
-  /** Nothing to end. `stays`: there all the same, since this node may be promoted, and half a failover is over before a process has started. */
+  /**
+   * There is nothing to kill. `stays`: keep the guard running anyway, because this node may be promoted and
+   * starting a process would take half the time of a failover.
+   */
   | { readonly kind: 'stand-down'; readonly stays?: true }
-  /** What was said last holds, by this worker or the one before. */
+  /** The last order stays in force, whether this worker or its predecessor gave it. */
   | { readonly kind: 'unchanged'; readonly stays?: true };
 
 /**
- * The worker acts first: the guard comes half a margin later, which leaves the other half for its work. While sync is in
- * effect no commit is acknowledged without standbys that follow, so a lapsed lease may be asked for again until T.
+ * The guard's deadline is half a lease margin after the worker's, so the worker acts first and the guard has
+ * the other half for its work. With sync in effect the deadline extends to T, so that the worker can claim a
+ * lapsed lease again. That is safe because no commit is acknowledged without standbys.
  */
 export function guardOrder(k: Keeper): GuardOrder {
   const slackMs = leaseMarginMs(k.settings) / 2;
   const { role, registry } = k;
-  // Alone in its cluster: nobody else can become master, so going on without a worker harms nobody. A node that is registered may vote from
-  // the next row on.
+  // A single-node cluster needs no guard, because no other node can become master. Registered nodes count as
+  // well as voters, since the next cluster state may make them voters.
   if (registry !== null && isAlone(k, registry)) return { kind: 'stand-down' };
   const syncWished = (registry?.syncWished ?? 0) > 0;
-  // The row of another master says nothing of this server: it may have been read after a promotion without the hold.
+  // A cluster state that names another master says nothing about this server, which may have been promoted
+  // without the commit hold.
   const isInEffect = registry?.master === k.settings.name && registry.syncNeeded > 0;
   const graceMs = isInEffect ? failoverTimeMs(k.settings) - k.settings.leaseTtlMs : 0;
   const endAt = (at: number, proven: boolean): GuardOrder => ({
@@ -47,13 +52,15 @@ export function guardOrder(k: Keeper): GuardOrder {
     syncWished,
     proven,
   });
-  // Nobody is promoted beside it. A row by which others may stand goes out from a worker that holds the lease, and no pause counts from then on.
+  // No other node is promoted during an established pause. Only a worker with the lease writes a cluster
+  // state that lets others stand for election, and it stops relying on the pause when it does.
   if (role.kind === 'master' && isLeftAlone(k)) return { kind: 'stand-down' };
   if (role.kind === 'down' && role.server === 'unknown' && isLeftAlone(k))
     return role.wasMaster && mustFence(k)
       ? endAt(role.since + failoverTimeMs(k.settings), false)
       : { kind: 'stand-down' };
-  // A frozen server whose worker dies: its votes are free at once, and others last saw the server before it froze.
+  // Also bound the time that the server may be silent. If it hangs and its worker then dies, its votes are
+  // free at once, and the other nodes count from their last contact before the hang.
   const silentUntil = ownLink(k).lastAlive + silenceBoundMs(k);
   switch (role.kind) {
     case 'master':
@@ -66,8 +73,9 @@ export function guardOrder(k: Keeper): GuardOrder {
         return isNobodyElse(k, role, graceMs > 0)
           ? endAt(Math.min(role.giveUpAt, leaseUntil(k) + graceMs), true)
           : endAt(role.giveUpAt, false);
-      // A claim without an end waits under hold: nothing is acknowledged, and others are copied from this server.
-      // The hold ends with its last phase: the guard has to be there before that.
+      // A claim without a deadline waits under the commit hold. The server acknowledges nothing, and other
+      // nodes may be copying from it. The last phase releases the hold, so the guard must be armed before
+      // then.
       const waits =
         role.cause === 'claim' &&
         role.giveUpAt === null &&
@@ -76,15 +84,16 @@ export function guardOrder(k: Keeper): GuardOrder {
       return waits ? { kind: 'stand-down' } : endAt(leaseUntil(k) + graceMs, true);
     }
     case 'down': {
-      // Dead for certain and marked: it must be let start, however long its recovery takes.
+      // The server is known to be dead and is fenced. Let it start, however long recovery takes.
       if (role.server === 'crashed' || role.server === 'retired' || role.server === 'starting')
         return { kind: 'stand-down' };
-      // This worker never saw it answer: it may be a master that hangs, and the worker before knew more.
+      // This worker never saw the server answer. It may be a hung master, so keep the previous worker's
+      // order.
       if (!role.wasMaster) return { kind: 'unchanged' };
       const atLatest = role.since + failoverTimeMs(k.settings);
       if (!hasLease(k))
         return endAt(role.server === 'unknown' ? Math.min(silentUntil, atLatest) : atLatest, false);
-      // A server that answers and lets this worker not in (too many clients, a changed password) is no dead one.
+      // A server that answers but rejects this worker (too many clients, a changed password) is not dead.
       const mayGoOnUntil = role.server === 'unknown' ? silentUntil : atLatest;
       return endAt(Math.min(leaseUntil(k) + graceMs, mayGoOnUntil), true);
     }
@@ -95,20 +104,24 @@ export function guardOrder(k: Keeper): GuardOrder {
     case 'rejoining':
       return { kind: 'stand-down' };
     case 'idle':
-      // One that was started with a wrong database or name finds itself not registered, beside a master that has a guard.
+      // A worker started with the wrong database or node name finds itself unregistered. Its server may still
+      // be a master that needs its guard.
       return { kind: role.removed === true && !isPromotedBefore(k) ? 'stand-down' : 'unchanged' };
   }
 }
 
-/** Not by the row of a cluster that another node is left alone in. */
+/**
+ * The only node must be this one: the cluster state may describe a cluster in which another node is alone.
+ */
 function isAlone(k: Keeper, { nodes }: Registry): boolean {
   const isOwn = ({ name }: Voter) => name === k.settings.name;
   return nodes.every(isOwn) && votersOf(k).every(isOwn);
 }
 
 /**
- * The worker before asked for a promotion, which may still come. The guard knows until when that server may lead. A request shows only with the
- * reload after it, which may be late, or cancelled with its statement; after T the guard has acted on it.
+ * Whether the previous worker may have requested a promotion that is still pending. If so, the guard already
+ * has the right deadline. A request becomes visible only with the reload that follows it, and that reload may
+ * be late or cancelled. So assume a request for the first T, after which the guard has acted.
  */
 function isPromotedBefore(k: Keeper): boolean {
   if (k.now - k.startedAt < failoverTimeMs(k.settings)) return true;
@@ -117,10 +130,10 @@ function isPromotedBefore(k: Keeper): boolean {
 }
 
 /**
- * A claim that holds a majority again: nobody can be elected from now on, and what it holds is a lease like a master's.
- * Somebody may have been elected before, while the votes were free. With sync in effect that one has taken along the
- * standbys without which nothing is acknowledged here; else only looks with the votes in hand, by which the epoch to
- * fight for was chosen, show that nobody was: no voter has followed a promotion.
+ * Whether a claim that has regained a majority can count it as a master's lease. No other node can be elected
+ * from now on, but one may have been elected while the votes were free. With sync in effect that is harmless:
+ * the winner re-pointed the standbys that this server needs to acknowledge a commit. Otherwise the polls that
+ * chose the claim's epoch, sent while holding the votes, must show that no voter followed a promotion.
  */
 function isNobodyElse(k: Keeper, claim: Election, syncInEffect: boolean): boolean {
   if (!hasLease(k) || k.registry?.master !== k.settings.name) return false;

@@ -1,7 +1,10 @@
 /**
- * The word by which a former master spares the others the wait for its lease (I21): "my server acknowledges nothing until I have a majority again".
- * It is a lock in this worker's session on each voter, and goes where the worker gets that vote. So who finds it on a majority, and has those
- * votes, knows that it is still true: no time enters into that, and nothing is concluded from what a worker has not done.
+ * A resignation spares the other nodes the wait for a former master's lease (I21). It promises: "my server
+ * acknowledges nothing until I hold a majority again".
+ *
+ * It is a lock in this worker's session on each voter, and is dropped when the worker gets that voter's vote.
+ * A candidate that finds it on a majority whose votes it holds therefore knows that the promise still stands.
+ * The proof depends neither on clocks nor on a worker's silence.
  */
 import { isUndecided, isUnderHold } from './election/election-round.js';
 import { isAskedToPromote } from './history/ranking.js';
@@ -10,14 +13,17 @@ import { ownLink } from './links/links.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs } from './model/types.js';
 
-/** Before anything may be sent in a role: a vote that is given back takes the word along. */
+/** Call this before a role sends any command, because `release` carries the resignation with it. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
   k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k);
 }
 
-/** Can the own server acknowledge only after this worker has won a majority? Null = nothing new is known. */
+/**
+ * Whether the local server can acknowledge only after this worker wins a majority. Null = nothing new is
+ * known.
+ */
 function isHarmless(k: Keeper): boolean | null {
   const { role } = k;
   switch (role.kind) {
@@ -38,7 +44,9 @@ function isHarmless(k: Keeper): boolean | null {
   }
 }
 
-/** What the worker before has asked of that server may not show yet. Its lease is over after T. */
+/**
+ * A promotion that the previous worker requested may not be visible yet. That worker's lease ends within T.
+ */
 function isPlainStandby(k: Keeper): boolean | null {
   const { obs } = ownLink(k);
   if (obs === null) return null;
@@ -47,7 +55,10 @@ function isPlainStandby(k: Keeper): boolean | null {
   return isKnown && k.now - k.startedAt >= failoverTimeMs(k.settings) ? true : null;
 }
 
-/** Others go by the row that they know, or by the ballot of a promotion that has written none. A cluster at rest has no such locks. */
+/**
+ * Whether other nodes may wait for this node's lease. They go by the cluster state they know, or by the
+ * ballot of an unrecorded promotion. Other nodes do not resign, so a quiet cluster has no such locks.
+ */
 function mayBeWaitedFor({ role, registry, settings, links }: Keeper): boolean {
   if (registry?.master === settings.name || (role.kind === 'down' && role.wasMaster)) return true;
   for (const { session, obs } of links.values())

@@ -1,6 +1,6 @@
 /**
- * One step of the keeper: take an event in, decide, hand out effects and reasons. Dispatch only; no decision here.
- * Time is the worker's monotonic clock in ms; a wake-up is asked for in `wakeAt`.
+ * One step of the keeper: take in an event, decide, and return effects and log records. This file only
+ * dispatches. Time is the worker's monotonic clock in ms, and `wakeAt` requests the next wake-up.
  */
 
 import { watchVoters } from './detection/polling.js';
@@ -41,7 +41,7 @@ import { decideStandby, standbyState } from './roles/standby.js';
 import { decideStarting, isRegistered } from './roles/starting.js';
 import { notePools, watchPools } from './switchover/pools.js';
 
-/** Role changes within one step: more than this many in a row would be a loop without an event. */
+/** Limit on role changes in one step. More than this without a new event would be a loop. */
 const roleChangesPerStep = 8;
 
 export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
@@ -72,7 +72,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
 function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'settings') {
     k.settings = event.settings;
-    // A shorter T is not held against what was asked for at the old pace.
+    // Restart the silence timer: a shorter T must not apply to polls that were sent at the old interval.
     if (k.role.kind === 'master') k.role.ownAliveAt = k.now;
   }
   if (event.kind === 'note') note(k, turn, event.code, event.details);
@@ -123,7 +123,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   }
 }
 
-/** After a hint the own server and the master are read again at once. */
+/** After a hint, poll the local server and the master again at once. */
 function hintLink(k: Keeper, voter: string): void {
   if (voter !== k.settings.name && voter !== k.registry?.master) return;
   const link = k.links.get(voter);
@@ -131,15 +131,16 @@ function hintLink(k: Keeper, voter: string): void {
   if (k.role.kind === 'master') k.role.wishAt = Number.NEGATIVE_INFINITY;
 }
 
-/** With a look, or by refusing: a server that is down has to be started. */
+/** A refused connection counts as an answer too, because a server that is down has to be started. */
 function hasAnswered({ obs, failure }: Link): boolean {
   return obs !== null || failure !== null;
 }
 
 /**
- * The worker before asked this standby to promote, and somebody else is master since. Only its end takes that back. Not without a master
- * to come back to: fenced it could not lead, and it may be the only one that can. Nor in maintenance, where nobody would start it again: it is
- * under hold.
+ * Kills and fences a standby that the previous worker asked to promote, once another node has become master.
+ * Nothing else cancels a promotion request. There are two exceptions. Without a live master to rejoin, this
+ * may be the only node that can lead, and a fenced server cannot. In maintenance nobody would restart the
+ * server, and it is under the commit hold anyway.
  */
 function endPromisedInVain(k: Keeper, turn: Turn): void {
   const { role, registry } = k;
@@ -168,7 +169,7 @@ function decide(k: Keeper, turn: Turn): void {
       return decideStarting(k, turn);
     case 'idle':
       observe(k, turn, ownLink(k), Math.min(1000, heartbeatMs(k)));
-      // Who is registered anew may not get or replay that row: the others tell.
+      // A node that is registered again may never receive or replay that cluster state, so poll the others.
       if (!livesAlone(k)) watchVoters(k, turn, ownLink(k));
       if (isLeftover(k) && ownLink(k).session === 'open') return retire(k, turn);
       if (isRegistered(k) && hasAnswered(ownLink(k))) k.role = { kind: 'starting' };
@@ -186,14 +187,15 @@ function decide(k: Keeper, turn: Turn): void {
   }
 }
 
-/** After a report that was refused: a full disk refuses the next one, too. */
+/** Wait this long after a refused report, because a full disk would refuse the next one too. */
 const reportPauseMs = 5000;
 
-/** Decisions and the state go to the master's tables, when its session has nothing better to do. */
+/** Writes this worker's events and state to the master's tables when the session there is idle. */
 function report(k: Keeper, turn: Turn): void {
   const link = reportLink(k);
   if (link?.obs === undefined || link.obs === null || link.obs.inRecovery || !isIdle(link)) return;
-  // What was seen on an earlier session may be the master before its restart: it would end this one, and so on.
+  // Require a poll on this session. An older one may predate a restart of the master, and the report would
+  // then end each new session in turn.
   if (!seenSince(link, link.openedAt)) return;
   if (k.role.kind === 'master' && (k.role.change !== null || k.role.pending !== null)) return;
   const state = stateName(k);
@@ -202,7 +204,7 @@ function report(k: Keeper, turn: Turn): void {
   send(k, turn, link, { kind: 'report', events: k.journal.slice(0, 50), state });
 }
 
-/** A node whose server is down reports too: its events say why, and that server may stay down for long. */
+/** A node whose server is down reports too. Its events explain why, and the server may stay down for long. */
 function reportLink(k: Keeper): Link | undefined {
   if (k.role.kind === 'master') return ownLink(k);
   if (k.role.kind === 'standby') return masterLink(k);
@@ -231,7 +233,7 @@ function listen(k: Keeper, turn: Turn): void {
   });
 }
 
-/** The original's state names, and ours. */
+/** The node's state as users see it: the names of pg_keeper 2.0, plus those that pgkeeper adds. */
 export function stateName(k: Keeper): string {
   const { role } = k;
   const writable = ownLink(k).obs?.inRecovery === false;
@@ -247,7 +249,8 @@ export function stateName(k: Keeper): string {
     case 'master':
       return masterState(k, role);
     case 'down':
-      // While it is being ended it may write still, and others go by this word.
+      // A server that is still being killed may write. Report 'fenced' only afterwards: other nodes rely on
+      // it.
       return role.server === 'retired' || role.server === 'starting' ? 'fenced' : 'unreachable';
     case 'rejoining':
       return 'rejoining';

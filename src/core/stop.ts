@@ -1,6 +1,7 @@
 /**
- * A worker that is told to stop. Nothing is stopped or fenced here: beside a master its guard stays, and ends the server
- * when the lease is over and no worker has come back. Else the server would go on unguarded beside the next master.
+ * Shutdown of the worker. It neither stops nor fences the server. Beside a master the guard keeps running,
+ * and kills the server if no worker is back when the lease ends. Otherwise the server would keep running
+ * unguarded beside the next master.
  */
 import { guardOrder } from './guard-deadline.js';
 import { releaseVotes } from './lease/lease.js';
@@ -12,7 +13,7 @@ export interface Stop {
   readonly guardStays: boolean;
 }
 
-/** The votes of a server that may be writable are not given back, they end with the worker's sessions (I4). */
+/** If the server may be writable, its votes are not released. They end with the worker's sessions (I4). */
 export function stopKeeper(k: Keeper, now: number): Stop {
   k.now = now;
   const turn = newTurn();

@@ -1,6 +1,7 @@
 /**
- * The kept sessions: one to every voter, open at all times so that a full server cannot keep this worker out. When to
- * open, when to look (heartbeat), what counts as a sign of life. No role logic.
+ * The worker's sessions, one to every voter. They stay open so that a server with no free connections cannot
+ * lock the worker out. This file decides when to connect, when to poll, and what counts as a sign of life. It
+ * has no role logic.
  */
 
 import { foreignReason, isForeignOn, witnessKeyOf } from '../history/foreign-server.js';
@@ -35,7 +36,7 @@ export function masterLink(k: Keeper): Link | undefined {
   return master === null || master === undefined ? undefined : k.links.get(master);
 }
 
-/** A node seen writable with the newest epoch: the master to come back to. */
+/** The master to rejoin: another node that was seen writable in the newest epoch. */
 export function livingMaster(k: Keeper): Link | undefined {
   const link = masterLink(k);
   if (link === undefined || link.voter === k.settings.name || link.session !== 'open' || link.obs === null)
@@ -50,10 +51,10 @@ export function votersOf(k: Keeper): readonly Voter[] {
   return k.registry?.voters ?? [];
 }
 
-/** Made once for each registry row, which is never changed: asked for many times in every step. */
+/** Cached for each cluster state, which is immutable, because every step asks many times. */
 const everybodyOf = new WeakMap<Registry, ReadonlyMap<string, Voter>>();
 
-/** Voters in force and nodes that ask to become one: everybody this worker talks to. */
+/** Every server that this worker connects to: the voters, and registered nodes that do not vote yet. */
 export function everybody(registry: Registry | null): ReadonlyMap<string, Voter> {
   const known = registry === null ? undefined : everybodyOf.get(registry);
   if (known !== undefined) return known;
@@ -68,7 +69,7 @@ export function voterNamed(k: Keeper, name: string): Voter | undefined {
   return everybody(k.registry).get(name);
 }
 
-/** Links follow the registry: new voters get one, removed ones lose theirs. The own one always stays. */
+/** Opens links to new voters and drops those to removed ones. The link to the local server always stays. */
 export function matchLinks(k: Keeper, turn: Turn): void {
   if (k.linksMatch === k.registry) return;
   k.linksMatch = k.registry;
@@ -102,7 +103,7 @@ export function matchLinks(k: Keeper, turn: Turn): void {
 export function endSession(k: Keeper, turn: Turn, link: Link): void {
   if (link.session === 'none') return;
   turn.effects.push({ kind: 'close', voter: link.voter });
-  // A new attempt number makes late news of the old session recognisable.
+  // A new attempt number lets late events of the old session be ignored.
   link.attempt += 1;
   link.session = 'none';
   link.busy = null;
@@ -111,12 +112,16 @@ export function endSession(k: Keeper, turn: Turn, link: Link): void {
   link.retryAt = k.now;
 }
 
-/** Pause between attempts: short when the other side answers at once, half an interval when it is silent, or stops: it waits for one more process then. */
+/**
+ * The pause between connection attempts. It is short if the server answers at once. It is longer if the
+ * server is silent, or is shutting down and would have to wait for each new backend.
+ */
 function retryPauseMs(k: Keeper, link: Link): number {
   const { keepaliveTimeMs } = k.settings;
   if (link.failure === 'foreign') return keepaliveTimeMs;
   if (isStopping(link.failure)) return Math.min(250, keepaliveTimeMs / 4);
-  // A dying server may reset one more connection before it refuses: the evidence must not wait for long.
+  // A dying server may reset one more connection before it refuses. Retry soon, since fast failover waits for
+  // that refusal.
   if (link.failure === 'cut' && k.now - link.cutAt < 1000) return 10;
   if (link.failure === 'timeout' || link.failure === 'unreachable') return Math.min(500, keepaliveTimeMs / 4);
   const isUrgent = k.role.kind === 'electing' || (k.role.kind === 'standby' && k.role.suspicion !== null);
@@ -144,7 +149,7 @@ export function openLinks(k: Keeper, turn: Turn): void {
   }
 }
 
-/** Longer than any attempt should take: each of its parts has a deadline of its own. */
+/** Longer than any connection attempt should take. Each stage of an attempt has its own deadline. */
 function openingBoundMs(k: Keeper): number {
   return 4 * pollDeadlineMs(k.settings) + 1000;
 }
@@ -162,18 +167,21 @@ function giveUpOpening(k: Keeper, turn: Turn, link: Link): void {
   link.attempt += 1;
 }
 
-/** Looks at a server when the last look is `everyMs` old. */
+/** Polls a server when the last poll is `everyMs` old. */
 export function observe(k: Keeper, turn: Turn, link: Link, everyMs: number, wait?: Awaited): void {
   if (link.session !== 'open' || !due(k, turn, link.obsAt + everyMs)) return;
   if (isIdle(link)) send(k, turn, link, wait === undefined ? { kind: 'observe' } : { kind: 'observe', wait });
 }
 
-/** Is what we know of that server asked for after `since`? */
+/** Whether the session is open and its observation comes from a poll sent at or after `since`. */
 export function seenSince(link: Link, since: number): boolean {
   return link.session === 'open' && link.obs !== null && link.obsAt >= since;
 }
 
-/** Interval of looks such that an answered look is never older than keepalive_time, and a notice is not late (lease/notice.ts). */
+/**
+ * The poll interval. It keeps the last answered poll younger than keepalive_time, and is short enough to give
+ * a notice in time (lease/notice.ts).
+ */
 export function heartbeatMs({ settings }: Keeper): number {
   const { keepaliveTimeMs: timeMs, leaseTtlMs } = settings;
   return Math.min(leaseTtlMs * 0.4, Math.max(timeMs - pollDeadlineMs(settings), timeMs / 2));
@@ -196,7 +204,7 @@ function lost(
   link.session = 'none';
   link.busy = null;
   link.vote = null;
-  // PostgreSQL tells the two apart only in its message, which may be in any language.
+  // PostgreSQL distinguishes "starting up" from "shutting down" only in its message, which may be translated.
   const isShuttingDown = event.failure === 'starting-up' && isStopping(before);
   link.failure = isShuttingDown ? 'shutting-down' : event.failure;
   link.detail = event.detail;
@@ -243,7 +251,7 @@ function leaveForeign(k: Keeper, turn: Turn, link: Link, obs: Observation): void
   link.retryAt = k.now + retryPauseMs(k, link);
 }
 
-/** Takes in what concerns sessions; returns the answer for the role to look at, if it was one. */
+/** Handles session events. If the event is an answer, returns it for the role to process. */
 export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived | null {
   if (event.kind !== 'session-opened' && event.kind !== 'session-lost' && event.kind !== 'answer')
     return null;
@@ -252,7 +260,8 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   if (event.kind === 'session-opened') {
     if (event.attempt !== link.attempt) return null;
     const wasLost = link.failure !== null && link.obs !== null;
-    // The first attempt after the cut succeeds: that server was not down, and others may have had its vote meanwhile.
+    // The first attempt after the cut succeeded, so the server was not down. Another worker may have held its
+    // vote in between.
     if (link.failedAt === link.cutAt) link.lastHeldAt = Number.NEGATIVE_INFINITY;
     link.session = 'open';
     link.openedAt = k.now;
@@ -286,7 +295,8 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     }
     link.saidForeign = null;
     link.obs = observation;
-    // Gone from there, or maybe while this worker could not look: whoever fights for that epoch from now on is another one.
+    // Forget this worker's ballot if it is gone, or may have been gone during a gap in the polls. If that
+    // epoch shows up again, it belongs to another candidate.
     const isAfterGap = k.now - link.obsDoneAt > 0.6 * k.settings.leaseTtlMs;
     if (observation.ballot !== link.foughtFor || isAfterGap) link.foughtFor = 0;
     link.obsAt = sentAt;
@@ -295,7 +305,8 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     followTrace(k, link, observation);
     noteMaster(k, link, observation);
   }
-  // Answered once the session itself shows them: a look before would have them set again and again.
+  // set-names is answered only once the session shows the new value. Update the older observation, or the
+  // value would be set again and again.
   const names = command.kind === 'set-names' && event.answer.kind !== 'busy' ? command.names : null;
   if (names !== null && link.obs !== null) link.obs = { ...link.obs, names };
   if (event.answer.kind === 'written') adopt(k, event.answer.registry);

@@ -1,14 +1,15 @@
 /**
- * Does this worker know what stands in the row of its own server? A commit can outlive its session, and keeps that session's vote until its end
- * (P30). So after a write without an answer only a row tells that was read with the own vote in hand; one that is remembered, because somebody has
- * locked the registry meanwhile, is the one of before.
+ * Whether this worker knows the cluster state on its local server. A commit can outlive its client, and keeps
+ * that session's vote until it ends (P30). After an unanswered write, trust the cluster state only if it was
+ * read while this worker held the local vote. A remembered one, returned because the registry is locked,
+ * predates the write.
  */
 
 import type { Arrived, Keeper } from '../model/state.js';
 import { seenSince } from './links.js';
 import { writesRow } from './turn.js';
 
-/** A master whose own vote runs out, while the others keep its lease, ends that session and goes on with a new one. */
+/** If a master's local vote expires while the other votes keep its lease, it reconnects and carries on. */
 export const unanswered = 'the own server took longer for a write than its vote lasts';
 
 export function ingestOwnRow(k: Keeper, { voter, command, answer }: Arrived): void {

@@ -4,55 +4,56 @@ import type { ReasonRecord } from './reasons.js';
 import type { Registry, Voter } from './types.js';
 
 /**
- * What a look may wait for on the server's side, for a tenth of a second at most: cheaper and sooner than looking again
- * and again. The look that comes back says whether it came about.
+ * A condition that a poll may wait for on the server, for 100 ms at most. That is cheaper and faster than
+ * polling repeatedly. The observation shows whether the condition was met.
  */
 export type Awaited =
   | { readonly kind: 'writable' }
   | { readonly kind: 'streaming'; readonly host: string; readonly port: number }
   | { readonly kind: 'flushed'; readonly lsn: Lsn; readonly count: number };
 
-/** A command on the kept session of one voter. One at a time per voter; each is answered, or the session ends. */
+/** A command on the session to one voter. One runs at a time. Each is answered, or the session ends. */
 export type Command =
   | { readonly kind: 'observe'; readonly wait?: Awaited }
   | { readonly kind: 'renew' }
-  /** `nodes`: whose resignations are asked for. With the vote the own one is gone. */
+  /** `nodes`: whose resignations to report. Getting the vote drops this worker's own resignation. */
   | { readonly kind: 'try-vote'; readonly nodes: readonly string[] }
   /**
-   * What the session has before the vote is free, and nothing else afterwards: this worker's resignation (resignation.ts), and its notice to
-   * that node (lease/notice.ts).
+   * Frees the vote. Before that, the session takes the locks for this worker's resignation (resignation.ts)
+   * and for its notice to `noticeTo` (lease/notice.ts). It keeps no other lock.
    */
   | { readonly kind: 'release'; readonly resigns: boolean; readonly noticeTo: string | null }
   /**
-   * Point that standby at a server by primary_conninfo, with a short wal_retrieve_retry_interval. A primary_slot_name that is
-   * not among that server's `slots` would keep it from streaming, and is taken away.
+   * Re-points a standby by setting primary_conninfo, with a short wal_retrieve_retry_interval. Removes a
+   * primary_slot_name that is not among the upstream's `slots`, because it would prevent streaming.
    */
   | { readonly kind: 'follow'; readonly conninfo: string; readonly slots?: readonly string[] }
   | { readonly kind: 'reset-retry' }
   | { readonly kind: 'set-names'; readonly names: string | null }
-  /** The mark of a server that may only come back as a standby goes: it follows, or leads, again. */
+  /** Removes the fence, once the server follows a master or is master again. */
   | { readonly kind: 'clear-fence' }
   | { readonly kind: 'end-sessions' }
   | { readonly kind: 'resume-replay' }
   /**
-   * For its own files first: primary_conninfo, which says whose promotion this is, and `names`, with which it leaves recovery; null = those
-   * that are there.
+   * Promotes the server after writing two settings to its configuration. primary_conninfo records whose
+   * promotion this is. `names` is the synchronous_standby_names to leave recovery with; null = keep it.
    */
   | { readonly kind: 'promote'; readonly conninfo: string; readonly names: string | null }
-  /** Is the hold really in effect: fresh session, every walsender, a marker commit seen waiting? */
+  /** Checks that the commit hold is in effect: in a new session, in every walsender, and on a test commit. */
   | { readonly kind: 'prove-hold' }
-  /** `promoted`: a new timeline, so a fresh promotion id; a master that keeps its place keeps its id. */
+  /** `promoted`: there is a new timeline, which gets a new promotion id. A re-elected master keeps its id. */
   | {
       readonly kind: 'write-epoch';
       readonly epoch: number;
       readonly sync: SyncRow;
       readonly promoted: boolean;
-      /** The newest row the election was judged by: where a witness alone has it, this server takes it over. */
+      /** The newest cluster state that the election used. If only a witness has it, this server adopts it. */
       readonly basis: Registry;
     }
   /**
-   * The row and the ballot for a witness, which keeps what is newer of each. `leftOver`: that ballot came to nothing, and this one takes its
-   * place though it is lower. Answered with a look at what it has then.
+   * Writes the cluster state and the ballot to a witness, which keeps the newer of each. `leftOver`: the
+   * ballot of a failed election, which `ballot` replaces even though it is lower. The answer is an
+   * observation taken after the write.
    */
   | {
       readonly kind: 'write-witness';
@@ -60,7 +61,7 @@ export type Command =
       readonly ballot: number;
       readonly leftOver?: number;
     }
-  /** `canWait`: nothing is lost if it is not written, because somebody has locked the row. */
+  /** `canWait`: the write may be skipped without harm if another session has locked the cluster state. */
   | { readonly kind: 'write-sync'; readonly sync: SyncRow; readonly canWait: boolean }
   | { readonly kind: 'write-voters'; readonly voters: readonly Voter[] }
   | {
@@ -68,12 +69,12 @@ export type Command =
       readonly nextMaster: string | null;
       readonly syncNames: readonly string[];
     }
-  /** Does that master still have WAL from there on? */
+  /** Asks whether the master still has the WAL from this position on. */
   | { readonly kind: 'find-wal'; readonly from: Lsn }
   | { readonly kind: 'read-wish' }
-  /** Does an operator ask this node to take over? */
+  /** Reads whether an operator has sent this node a failover request. */
   | { readonly kind: 'read-word' }
-  /** What became of an open request; `target` = whom the worker has chosen. */
+  /** Updates the state of an open request. `target` is the node that the worker has chosen. */
   | {
       readonly kind: 'write-request';
       readonly id: number;
@@ -82,16 +83,19 @@ export type Command =
       readonly reason: string;
       readonly epoch: number;
     }
-  /** The pause is over: written by a master that holds the lease. */
+  /** Ends the pause. Only a master that holds the lease sends this. */
   | { readonly kind: 'end-pause' }
   | { readonly kind: 'report'; readonly events: readonly ReasonRecord[]; readonly state: string };
 
-/** Whether a command ends with a look for notices to this worker, and whether the sessions that have one are ended first (links/renewal.ts). */
+/**
+ * Whether a command also checks for notices to this worker ('ask'), and whether it first terminates the
+ * sessions that hold one ('end'). See links/renewal.ts.
+ */
 export type Heed = 'no' | 'ask' | 'end';
 
 export type RequestState = 'running' | 'handing-over' | 'done' | 'failed' | 'refused' | 'timed-out';
 
-/** The synchronous part of the registry row. */
+/** The part of the cluster state that describes synchronous replication. */
 export interface SyncRow {
   readonly wish: string;
   readonly members: readonly string[];
@@ -99,13 +103,15 @@ export interface SyncRow {
   readonly wished: number;
 }
 
-/** One witness serves many clusters: the lock is on the cluster's identifier, the row is that of the token. */
+/**
+ * One witness can serve many clusters. The system identifier selects the lock, and the token the stored row.
+ */
 export interface WitnessKey {
   readonly systemIdentifier: string;
   readonly token: string;
 }
 
-/** How a server gets back to the master's history: by a rewind, if that is possible, or by a fresh copy, for that reason. */
+/** How a server rejoins: by pg_rewind if possible, or by a fresh copy for the reason given. */
 export type RejoinMode = 'rewind-or-copy' | 'copy-other-history' | 'copy-missing-wal';
 
 export type Effect =
@@ -115,7 +121,7 @@ export type Effect =
       readonly conninfo: string | null;
       readonly database: string | null;
       readonly attempt: number;
-      /** For a witness: of which cluster, and under which token its row is kept. */
+      /** For a witness: which cluster's lock and stored row to use. */
       readonly witness: WitnessKey | null;
     }
   | { readonly kind: 'close'; readonly voter: string }
@@ -137,24 +143,27 @@ export type Effect =
   | { readonly kind: 'probe-own'; readonly deadlineMs: number }
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }
   | { readonly kind: 'inspect-server' }
-  /** Kill what is left of the own server and make sure it can only come back as a standby that follows nobody. */
+  /** Kills what is left of the local server and fences it, so it can start only as a standby of nobody. */
   | { readonly kind: 'retire-server'; readonly names: string | null; readonly diverged: boolean }
-  /** As a standby always, but for a master that stopped its server itself and still holds the lease. */
+  /** Always as a standby, except for a master that stopped its own server and still holds the lease. */
   | { readonly kind: 'start-server'; readonly as: 'standby' | 'master' }
-  /** A checkpoint of the own server, so that its stop has little left to write. */
+  /** Runs a checkpoint on the local server, so that its shutdown has little left to write. */
   | { readonly kind: 'checkpoint-own'; readonly deadlineMs: number }
-  /** PAUSE on every PgBouncer that is named. All of them, or none is left paused. */
+  /** Runs PAUSE on every configured PgBouncer. If one fails, none is left paused. */
   | { readonly kind: 'pause-pools'; readonly deadlineMs: number }
-  /** RESUME on every one, after it has read its files again. */
+  /** Runs RESUME on every PgBouncer, after it has reloaded its configuration. */
   | { readonly kind: 'resume-pools' }
-  /** A clean stop, after which every standby that streams has all of its WAL. */
+  /** Shuts the server down cleanly. Every streaming standby then has all of its WAL. */
   | { readonly kind: 'stop-server'; readonly deadlineMs: number }
   | {
       readonly kind: 'rejoin-server';
       readonly source: string;
       readonly mode: RejoinMode;
       readonly follow: string;
-      /** Where no copy can be made beside the old data they may go first: others have what the master has. */
+      /**
+       * If there is no room for a copy beside the old data, they may be deleted first: other nodes have the
+       * master's data too.
+       */
       readonly mayEmpty: boolean;
     }
   | { readonly kind: 'end-wal-receiver' }

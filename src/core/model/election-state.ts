@@ -36,10 +36,13 @@ export type ElectionStep =
 
 export interface Election extends Confirmation {
   readonly kind: 'electing';
-  /** failover: the master is gone. claim: the own server is writable and asks to stay (start, or after a gap). */
+  /**
+   * failover: the master is gone. claim: the local server is writable and asks to stay master, after a start
+   * of the worker or a lapse of the lease.
+   */
   readonly cause: 'failover' | 'claim';
   phase: ElectionPhase;
-  /** Everything read for this round is read after this time. */
+  /** This round uses only polls sent after this time. */
   startedAt: number;
   phaseAt: number;
   readonly since: number;
@@ -48,34 +51,34 @@ export interface Election extends Confirmation {
   round: number;
   pauseUntil: number;
   oldMaster: string | null;
-  /** The epoch whose master is gone: a row of a newer one ends this election. */
+  /** The epoch whose master is gone. A cluster state of a newer epoch ends this election. */
   readonly baseEpoch: number;
-  /** The epoch fought for; the ballot in every frozen node's primary_conninfo. */
+  /** The epoch that this node stands for. It is the ballot in every re-pointed node's primary_conninfo. */
   epoch: number;
-  /** All votes held and nobody shows anything newer: a claim goes on in its old epoch. */
+  /** The claim holds every vote and no voter shows anything newer, so it keeps its epoch. */
   keepEpoch: boolean;
-  /** Voters whose ballots are known to be below that epoch. */
+  /** Voters whose ballots are known to be below `epoch`. */
   outbid: Set<string>;
   frozen: Set<string>;
   /** Nodes whose primary_conninfo was seen with this election's ballot. */
   balloted: Set<string>;
   aheadOf: string | null;
-  /** synchronous_standby_names of this server's own files. */
+  /** synchronous_standby_names in the local server's configuration files. */
   file: string | null;
   wishRead: boolean;
   hookAsked: boolean;
-  /** A claim that sets the hold at once, whatever names it finds. */
+  /** The claim sets the commit hold at once, whatever synchronous_standby_names it finds. */
   mustHold: boolean;
   holdAskedAt: number;
-  /** The hold was written in this election, and has shown. */
+  /** This election wrote the commit hold and has seen it take effect. */
   holdWritten: boolean;
-  /** Begun by an operator's word: this node stands, whatever the ranking says. */
+  /** Started by a failover request. This node stands regardless of the ranking. */
   byOperator: boolean;
-  /** Commits that may be missing are given up. */
+  /** The operator accepts that commits may be lost. */
   lossAccepted: boolean;
-  /** Nothing is acknowledged here any more. */
+  /** The commit hold is proven: this server acknowledges nothing. */
   holdProven: boolean;
-  /** Until when another one that fought for an epoch may believe in its votes. */
+  /** Until when a rival candidate may still trust its votes. */
   rivalsUntil: number;
   /** Steps taken in this phase. */
   readonly sent: Set<ElectionStep>;
@@ -83,7 +86,10 @@ export interface Election extends Confirmation {
   readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed', Set<string>>>;
   writtenLsn: Lsn | null;
   sync: SyncRow | null;
-  /** The row in force when the freeze ended. The witness that kept it may be out of hand by the row of the epoch. */
+  /**
+   * The cluster state in force when re-pointing ended. It is kept because the vote of the witness that stored
+   * it may be lost before the new epoch is written.
+   */
   judgedBy: Registry | null;
   readonly marks: Map<string, number>;
 }

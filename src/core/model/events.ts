@@ -3,7 +3,7 @@ import type { Lsn } from '../formats/lsn.js';
 import type { Note } from './reasons.js';
 import type { LinkFailure, Observation, Registry } from './types.js';
 
-/** What a command on a voter's session came back with. */
+/** The result of a command on a voter's session. */
 export type Answer =
   | { readonly kind: 'observed'; readonly observation: Observation }
   | { readonly kind: 'renewed' }
@@ -12,19 +12,22 @@ export type Answer =
       readonly granted: boolean /** lease_ttl set on the voter with this vote, ms. */;
       readonly ttlMs?: number;
       readonly birthAgeMs: number;
-      /** Nodes whose workers have their resignation on that voter. */
+      /** Nodes whose resignation is on that voter. */
       readonly resigned: readonly string[];
     }
   | { readonly kind: 'released'; readonly hasNotice: boolean }
   | { readonly kind: 'done' }
-  /** Somebody holds a lock that this command can wait for; nothing was written. */
+  /** Another session holds a lock that the command needs. Nothing was written, and it can be retried. */
   | { readonly kind: 'busy'; readonly detail?: string }
   | { readonly kind: 'proven'; readonly proven: boolean; readonly detail: string }
   | { readonly kind: 'written'; readonly lsn: Lsn; readonly registry: Registry }
   | { readonly kind: 'wal-found'; readonly isThere: boolean }
-  /** Null = no operator asks anything. */
+  /** Null = there is no failover request. */
   | { readonly kind: 'word'; readonly acceptLoss: boolean | null }
-  /** `file`: synchronous_standby_names of the user's files, null = not there. Not `readable`: for a mistake in them PostgreSQL takes nothing over. */
+  /**
+   * `file`: synchronous_standby_names in the user's configuration files; null = not set there. `readable` is
+   * false if the files contain an error, so that PostgreSQL would apply none of them.
+   */
   | {
       readonly kind: 'wish';
       readonly file: string | null;
@@ -32,20 +35,20 @@ export type Answer =
       readonly effective: string;
     };
 
-/** WAL that only one server had, and that its way back to the master's history took from it. */
+/** WAL that only one server had, and that its rejoin removed. */
 export interface LostWal {
   readonly from: string;
   readonly to: string;
   /** Null = not counted: there is no pg_waldump. */
   readonly commits: number | null;
-  /** Where it is kept; null = not, see `why`. */
+  /** Where the WAL was saved; null = it was not saved, see `why`. */
   readonly folder: string | null;
   readonly why: string;
 }
 
 export type KeeperEvent =
   | { readonly kind: 'wake' }
-  /** A notification or a signal says: read again now. */
+  /** A notification or a signal asks for an immediate poll. */
   | { readonly kind: 'hint' }
   /** An adapter has something for the log and the events table. No decision depends on it. */
   | ({ readonly kind: 'note' } & Note)
@@ -72,7 +75,10 @@ export type KeeperEvent =
       readonly voter: string;
       readonly id: number;
       readonly answer: Answer;
-      /** Another worker has a notice to this one there. Missing where that was not looked for, as after a try that was refused. */
+      /**
+       * Another worker has put a notice to this worker on that voter. Missing if the command did not check,
+       * for example after a refused try-vote.
+       */
       readonly underNotice?: boolean | undefined;
     }
   /** A peer said whether it sees the master; null = no answer. */
@@ -82,28 +88,31 @@ export type KeeperEvent =
       readonly round: number;
       readonly sees: boolean | null;
     }
-  /** A fresh connection to the own server: did anything that speaks the protocol answer? */
+  /** The result of a new connection to the local server: did anything answer in PostgreSQL's protocol? */
   | { readonly kind: 'own-probe'; readonly alive: boolean }
   | {
       readonly kind: 'server-inspected';
       readonly server: 'running' | 'stopped-clean' | 'crashed';
       readonly standby: boolean;
-      /** It passes for crashed, and was ended on purpose. */
+      /** The server looks crashed but is fenced, so it was killed on purpose. */
       readonly isFenced?: boolean;
     }
-  /** Every process of the own server is gone and it can only start as a standby. */
+  /** Every process of the local server is gone, and the server is fenced. */
   | { readonly kind: 'server-retired'; readonly ok: boolean; readonly detail: string }
   | {
       readonly kind: 'server-started';
       readonly ok: boolean;
       readonly detail: string;
-      /** The data are half rewound or half copied, and never start. Whole ones need nothing but another start. */
+      /**
+       * The data directory is half rewound or half copied and will never start. If it is intact, another
+       * start is enough.
+       */
       readonly unfinished?: boolean;
     }
   | { readonly kind: 'own-checkpoint'; readonly ok: boolean; readonly detail: string }
-  /** Not ok: those that were paused by this are resumed again. */
+  /** On failure, the PgBouncers that this attempt paused have been resumed. */
   | { readonly kind: 'pools-paused'; readonly ok: boolean; readonly detail: string }
-  /** `resumed`: how many were paused at all. Comes once more where one answers late. */
+  /** `resumed`: how many had been paused. The event is repeated if a PgBouncer answers late. */
   | {
       readonly kind: 'pools-resumed';
       readonly ok: boolean;
@@ -111,7 +120,7 @@ export type KeeperEvent =
       readonly resumed: number;
       readonly named: number;
     }
-  /** `end`: position of the last record, the shutdown checkpoint; null = it was not a clean end. */
+  /** `end`: position of the last record, the shutdown checkpoint; null = the shutdown was not clean. */
   | {
       readonly kind: 'server-stopped';
       readonly ok: boolean;

@@ -1,4 +1,4 @@
-/** What a worker knows as master, and what it has under way: a change of the synchronous set, a switchover. */
+/** The master's state, including work in progress: a change of the synchronous set, or a switchover. */
 
 import type { Lsn } from '../formats/lsn.js';
 import type { RequestState, SyncRow } from './effects.js';
@@ -6,55 +6,64 @@ import type { Voter } from './types.js';
 
 export interface Master {
   readonly kind: 'master';
-  /** Since it got stuck: nothing is acknowledged here any more. */
+  /** The commit hold was proven after the master got stuck, so this server acknowledges nothing. */
   holdProven: boolean;
   readonly since: number;
-  /** Whom a synchronous list means that names this node in its place; null = nobody. */
+  /** The node to substitute where synchronous_standby_names lists this node itself; null = none. */
   oldMaster: string | null;
   handover: Handover | null;
-  /** after_command runs: it may point clients here. */
+  /** after_command is running. It may redirect clients to this server. */
   commandRuns: boolean;
-  /** The lease lapsed in a pause, and this server went on. */
+  /** When the lease lapsed during a pause while this server kept running. */
   lapsedAt: number | null;
   change: SyncChange | null;
-  /** No new change of the sync set before. */
+  /** Start no change of the synchronous set before this time. */
   changeAfter: number;
-  /** Registry version known to be on a majority. */
+  /** The version of the cluster state that is known to be on a majority. */
   establishedVersion: number;
-  /** Who has flushed this has that version. */
+  /** A standby that has flushed up to here has that version. */
   establishedLsn: Lsn;
-  /** Its voters, as text; '' = none yet. */
+  /** The voters of that version, as text; '' = none yet. */
   establishedVoters: string;
-  /** A newer version seen on the own server, on its way to a majority. */
+  /** A newer version on the local server that has not reached a majority yet. */
   pending: PendingRow | null;
-  /** synchronous_standby_names of the server's own files when last read; undefined = not read yet. */
+  /** synchronous_standby_names in the configuration files when last read; undefined = not read yet. */
   fileWish: string | null | undefined;
-  /** The wish in force as text; null = not known yet. */
+  /** The desired configuration in force, as text; null = not known yet. */
   wishText: string | null;
-  /** The names this worker last set or saw in their place; null = the user's own setting was left alone so far. */
+  /**
+   * The synchronous_standby_names that this worker last set, or saw replace it; null = the user's setting has
+   * not been overridden so far.
+   */
   appliedNames: string | null;
-  /** Without a mistake: else no names take effect, and the server would not start again. */
+  /**
+   * The configuration files have no error. With one, no setting takes effect and the server cannot restart.
+   */
   filesWork: boolean;
   refusedWish: string | null;
-  /** Since when nobody streams who has the names that are wished and no node has. */
+  /** Since when the desired configuration lists only unregistered standbys, and too few of them stream. */
   unservedSince: number | null;
-  /** Registered nodes the wish names, in its order. */
+  /** The registered nodes in the desired configuration, in its order. */
   wishedMembers: readonly string[];
   /** Last time each node was seen streaming from us, and how far it had flushed then. */
   readonly streamingAt: Map<string, number>;
   readonly flushedTo: Map<string, Lsn>;
-  /** Since when a node that does not stream waits, as far as this master knows, to be rewound or copied. */
+  /**
+   * Since when each non-streaming node has been waiting for a rewind or copy, as far as this master knows.
+   */
   readonly leavingSince: Map<string, number>;
   wishAt: number;
   flagsSent: string;
   successors: Successors | null;
   probedAt: number;
   ownAliveAt: number;
-  /** Until when the lease was good by its renewals when it was last held. */
+  /** When the lease was due to expire, as computed while it was last held. */
   leaseUntil: number;
   async: boolean;
   fenceCleared: boolean;
-  /** The version of the paused row that it began to lead with; null = there was no pause. */
+  /**
+   * The version of the paused cluster state with which this node became master; null = there was no pause.
+   */
   readonly beganPausedAt: number | null;
   resolved: {
     readonly text: string;
@@ -63,7 +72,7 @@ export interface Master {
   } | null;
 }
 
-/** Of a row that nothing goes by yet (replication/confirmation.ts). */
+/** Tracks a cluster state that may not be relied on yet (replication/confirmation.ts). */
 export interface Confirmation {
   /** When it was first seen on a majority; null = not yet. */
   flushedAt: number | null;
@@ -83,29 +92,31 @@ export interface SyncChange extends Confirmation {
   since: number;
   lsn: Lsn | null;
   sent: boolean;
-  /** Why the hold could not be proven last. */
+  /** Why the last attempt to prove the commit hold failed. */
   unproven: string;
 }
 
 /** A switchover under way, on the master's side, until its server is stopped. */
 export interface Handover {
   readonly request: number;
-  /** Chosen by the worker where the request names nobody. */
+  /** The worker chooses it if the request names no node. */
   target: string | null;
   phase: 'check' | 'accept' | 'checkpoint' | 'pause' | 'mark' | 'reach' | 'resume' | 'tell';
   since: number;
   sent: boolean;
-  /** How many were made for it. */
+  /** How many checkpoints this switchover has run. */
   checkpoints: number;
-  /** Whose replay was helped. */
+  /** Nodes that were sent resume-replay. */
   readonly helped: Set<string>;
-  /** End of the row that says handing-over: the target must have it before this server stops. */
+  /** End of the WAL that records 'handing-over'. The target must have it before this server stops. */
   lsn: Lsn | null;
-  /** What to write of the request when it ends here. */
+  /** What to write to the request if the switchover ends on this node. */
   outcome: { readonly state: RequestState; readonly reason: string } | null;
 }
 
-/** Who may be the next master, in order, from which nodes and wish; what was last told of it. */
+/**
+ * The possible next masters in order, the inputs that they were computed from, and what was last published.
+ */
 export interface Successors {
   readonly nodes: readonly Voter[];
   readonly wished: readonly string[];
@@ -114,27 +125,27 @@ export interface Successors {
   readonly told: string;
 }
 
-/** The user's wish, resolved for one master. */
+/** The user's desired synchronous configuration, resolved for one master. */
 export interface Wish {
   readonly kind: 'wish';
   readonly text: string;
   readonly method: 'priority' | 'quorum';
   /** 0 = sync off. */
   readonly needed: number;
-  /** Registered nodes named in the wish, in its order, without the master itself. */
+  /** The registered nodes that it lists, in its order, without the master itself. */
   readonly members: readonly string[];
 }
 
 export type WishProblem = { readonly kind: 'refused'; readonly why: string };
 
-/** Where this worker first saw the present pause. */
+/** The cluster state in which this worker first saw the current pause. */
 export interface SeenPause {
   readonly epoch: number;
   readonly version: number;
-  /** It was on a majority. */
+  /** The pause has reached a majority. */
   established: boolean;
-  /** When this node was last master under it, with its lease. */
+  /** When this node was last master with a lease during this pause. */
   ledAt?: number;
-  /** When a row went out by which others may stand. */
+  /** When this worker sent a write that may let other nodes stand for election. */
   readonly doubtedAt?: number;
 }

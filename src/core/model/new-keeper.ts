@@ -1,4 +1,4 @@
-/** What a keeper knows when it starts: nothing but its settings and the link to its own server. */
+/** The initial state of a keeper: only its settings and the link to the local server. */
 import type { Keeper, Link } from './state.js';
 import type { CoreSettings } from './types.js';
 

@@ -1,6 +1,6 @@
 /**
- * What people planned: maintenance, priorities, the pause, the request that is open. All of it is part of the registry row, so
- * that it is on a majority exactly when the row is. Looks only; what follows from it is decided where it matters.
+ * What operators have planned: maintenance, priorities, a pause, the open request. All of it is part of the
+ * cluster state, so it is on a majority exactly when that is. This file only reads; the callers decide.
  */
 import type { Keeper } from './state.js';
 import type { Observation, OpenRequest, Registry, Voter } from './types.js';
@@ -13,7 +13,7 @@ export function isInMaintenance(registry: Registry | null, name: string): boolea
   return plannedFor(registry, name)?.maintenance === true;
 }
 
-/** What an operator set with set_priority, else the setting of that server. */
+/** The priority that an operator set with set_priority, or else the server's setting. */
 export function priorityOf(registry: Registry | null, name: string, setting: number): number {
   return plannedFor(registry, name)?.priority ?? setting;
 }
@@ -28,13 +28,16 @@ export function openRequest(registry: Registry | null): OpenRequest | null {
   return null;
 }
 
-/** The request by which the master of this very epoch gives its place away; null = it does not. */
+/** The request under which the master of the current epoch is handing over; null = it is not. */
 export function handoverIn(registry: Registry | null): OpenRequest | null {
   const request = openRequest(registry);
   return request?.state === 'handing-over' && request.epoch === registry?.epoch ? request : null;
 }
 
-/** It is about to stop for another one: each session there that nobody needs is one more process to end while clients wait. */
+/**
+ * The master is about to stop for a switchover. Each needless session on it is one more process to end while
+ * clients wait.
+ */
 export function isMasterLeaving(registry: Registry | null): boolean {
   const request = openRequest(registry);
   return request !== null && request.state !== 'asked' && request.epoch === registry?.epoch;
@@ -45,8 +48,8 @@ export function isHandedTo(registry: Registry | null, name: string): boolean {
 }
 
 /**
- * May this server come up as a standby when its host was started anew? Only where its worker makes it master again if nobody else
- * is: not in maintenance, nor with priority 0. Null while the server has not told its priority.
+ * Whether this server should start fenced after a reboot. That requires a worker that can make it master
+ * again if no other node is, so not in maintenance and not with priority 0. Null until the priority is known.
  */
 export function comesBackFenced({ registry, settings, own }: Keeper): boolean | null {
   const node = plannedFor(registry, settings.name);
@@ -56,29 +59,29 @@ export function comesBackFenced({ registry, settings, own }: Keeper): boolean | 
 }
 
 /**
- * May no promotion begin by this row? In a pause only that of the node a switchover names, and of the former master that takes its
- * own place back. Or an operator overruled the pause on this server, the master being gone.
+ * Whether this cluster state forbids promoting `name`. A pause allows only the target of a switchover and the
+ * former master itself. An operator can also overrule the pause on this server when the master is gone.
  */
 export function forbidsPromotion(registry: Registry, name: string, ours: Observation | null): boolean {
   if (pauseOf(registry) === null || ours?.overruled === true) return false;
   return registry.master !== name && !isHandedTo(registry, name);
 }
 
-/** As the own server shows it: its row is the only place where a pause of this epoch begins and ends. */
+/** Whether the newest known cluster state is paused. */
 export function isPaused(k: Keeper): boolean {
   return pauseOf(k.registry) !== null;
 }
 
 /**
- * Is the present pause on a majority? Then every election meets it, by the row it judges by, and nobody is promoted. A look is older
- * than the pause unless its row is at least as new as the first one in which this worker saw it.
+ * Whether the current pause is on a majority. If so, every election sees it and promotes nobody. A voter
+ * counts only if its cluster state is at least as new as the first in which this worker saw the pause.
  */
 export function isPauseEstablished(k: Keeper, needed: number): boolean {
   const { pausedAt, role } = k;
   if (pausedAt === null || !isPaused(k) || k.registry === null) return false;
   if (k.registry.epoch !== pausedAt.epoch) return false;
   if (pausedAt.established) return true;
-  // As this master saw it flushed: what an election judges by is all that was flushed on whom it holds.
+  // It is enough that this master saw it flushed: an election considers all WAL flushed on its voters.
   if (role.kind === 'master' && role.establishedVersion >= pausedAt.version) return true;
   const shown = k.registry.voters.filter(({ name }) => {
     const row = k.links.get(name)?.obs?.registry;

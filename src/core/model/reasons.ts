@@ -1,6 +1,6 @@
 /**
- * The closed list of reason codes, each with the sentence an operator reads. The same code is the log field, the
- * `events.code` column and the mark that tests look for. `{x}` stands for the number or name called x.
+ * All reason codes, each with the sentence that an operator reads. The same code appears in the log and in
+ * `events.code`, and tests wait for it. `{x}` stands for the detail named x.
  */
 export const reasons = {
   'worker-started': 'worker started beside {role}',
@@ -147,7 +147,7 @@ export interface ReasonRecord {
   /** When it was decided, by the worker's monotonic clock, ms. */
   readonly at: number;
   readonly epoch: number;
-  /** One more of the same in a long outage: for whoever watches closely only. */
+  /** A repetition during a long outage. It is left out of the events table and the normal log. */
   readonly again: boolean;
   readonly details: Readonly<Record<string, ReasonValue>>;
 }

@@ -17,27 +17,36 @@ import type { Master, SeenPause } from './master-state.js';
 import type { ReasonCode, ReasonRecord } from './reasons.js';
 import type { CoreSettings, LinkFailure, Observation, Registry } from './types.js';
 
-/** A held vote; good until renewedAt + lease_ttl - margin. */
+/** A held vote. It is valid until renewedAt + lease_ttl - margin. */
 export interface Vote {
-  /** When the last command was sent that found no notice (the holder's clock). */
+  /** When the last command that found no notice was sent, by the holder's clock. */
   renewedAt: number;
-  /** lease_ttl as the voter has it for this vote; the present one, once renewed, where that is shorter: others count on that. */
+  /**
+   * The lease_ttl that the voter applies to this vote. A renewal lowers it to the current setting if that is
+   * shorter, because other nodes wait no longer.
+   */
   ttlMs: number;
   readonly grantedAt: number;
-  /** Nodes whose resignation stood on that voter when it was granted. */
+  /** Nodes whose resignation was on that voter when it granted the vote. */
   readonly resigned: readonly string[];
 }
 
-/** A notice of this worker on one voter (lease/notice.ts). While it holds the vote there, that stands in the place of the lock. */
+/**
+ * This worker's notice on one voter (lease/notice.ts). While the worker holds that vote, the vote replaces
+ * the notice's lock.
+ */
 export interface Notice {
   readonly to: string;
-  /** When it was first known to stand; null = it is on its way. */
+  /** When the voter first confirmed the notice; null = not yet. */
   givenAt: number | null;
-  /** The last word of that node's worker there, as the first look since has shown it; null = none has. */
+  /**
+   * The last contact of that node's worker with the voter, from the first poll after the notice; null = no
+   * poll has shown one.
+   */
   lastContactAt: number | null;
 }
 
-/** This worker's one kept session to one voter. */
+/** This worker's persistent session to one voter. */
 export interface Link {
   readonly voter: string;
   conninfo: string | null;
@@ -54,7 +63,7 @@ export interface Link {
   /** How the last session or attempt ended, and when; null after a success. */
   failure: LinkFailure | null;
   failedAt: number;
-  /** What the other side or the system said of it. */
+  /** The error message from the server or the operating system. */
   detail: string;
   /** How the last *open* session ended (cut, planned-stop, ...) and when. */
   cut: LinkFailure | null;
@@ -65,39 +74,45 @@ export interface Link {
   misses: number;
   busy: { readonly id: number; readonly command: Command; readonly sentAt: number } | null;
   vote: Vote | null;
-  /** The vote is given back as soon as what runs on the session is answered. */
+  /** Release the vote as soon as the running command is answered. */
   releasing: boolean;
   /** The present session has this worker's resignation, or is about to. */
   resigned: boolean;
-  /** Of the present session. */
+  /** The notice on the current session. */
   notice: Notice | null;
-  /** Since when this worker finds a notice to itself there. */
+  /** Since when this worker has found a notice to itself on that voter. */
   underNoticeSince: number | null;
-  /** When a vote held before was last renewed, kept after its loss: the fresh-birth exception asks for it. */
+  /** When a vote that has since been lost was last renewed. `isTooYoung` needs it after a restart. */
   lastHeldAt: number;
-  /** The ballot that this worker wrote there last, as the answer says; 0 = none. */
+  /** The ballot that this worker last wrote to that voter, as confirmed by the answer; 0 = none. */
   foughtFor: number;
-  /** The last try was refused, and when. */
+  /** When try-vote was last refused. */
   refusedAt: number;
   obs: Observation | null;
   /** When the observation in `obs` was asked for, and when it arrived. */
   obsAt: number;
   obsDoneAt: number;
-  /** When the master's worker last said something there (-Infinity = it has no session), and when the look that tells so was asked for. */
+  /**
+   * The last contact of the master's worker with that voter (`saidAt`; -Infinity = it has no session), and
+   * when the poll that showed it was sent (`seenAt`).
+   */
   trace: { readonly master: string; readonly saidAt: number; readonly seenAt: number } | null;
-  /** The run (`startedAt`) of the right server that was seen last; what was told of another one in its place, told again when that changes. */
+  /**
+   * `recognised`: the `startedAt` of the expected server when last seen. `saidForeign`: what was last logged
+   * about another server in its place, so that only a change is logged again.
+   */
   recognised: number | null;
   saidForeign: string | null;
   /** `startedAt` of the master's server when its WAL position was found not to be behind (roles/restored-master.ts). */
   comparedWithStart: number | null;
   /** Why a connection failed, as last logged. Null after a success. */
   saidFailure: string | null;
-  /** Since when that voter answers nothing but "starting up" or "shutting down". */
+  /** Since when that voter has answered only "starting up" or "shutting down". */
   startingSince: number | null;
 }
 
 export interface Suspicion {
-  /** Of the master of that epoch. */
+  /** The epoch whose master is suspected. */
   readonly epoch: number;
   readonly round: number;
   readonly since: number;
@@ -107,12 +122,12 @@ export interface Suspicion {
   readonly answers: Map<string, 'pending' | 'sees' | 'does-not' | 'no-answer'>;
 }
 
-/** From the stop of the server on. */
+/** A handover from the moment that the server is told to stop. */
 export interface HandoverStop {
   readonly target: string;
   /** Position of the last record, once it is stopped. */
   end: Lsn | null;
-  /** When the present phase of it began. */
+  /** When the current phase began. */
   phaseAt: number;
 }
 
@@ -120,9 +135,11 @@ export interface HandoverStop {
 export interface MissingWal {
   readonly from: Lsn;
   readonly askedAt: number;
-  /** Null = it has. */
+  /** Since when that WAL is known to be gone; null = the master has it. */
   readonly goneSince: number | null;
-  /** The same, begun anew whenever the standby did something else than to wait: restore_command at work, or one long record. */
+  /**
+   * Like `goneSince`, but reset whenever the standby was busy: with restore_command, or with one long record.
+   */
   readonly idleSince: number;
 }
 
@@ -135,31 +152,31 @@ export type Role =
       readonly wasMaster?: boolean;
       /** This worker started it, as a standby. */
       readonly asStandby?: boolean;
-      /** Why the server refuses its sessions, as last told. */
+      /** Why the server refuses this worker's sessions, as last logged. */
       refusal?: string;
     }
-  /** `removed`: this worker saw that the server was a node; else it may look in the wrong place. */
+  /** `removed`: this worker has seen the server registered. Otherwise the worker may be misconfigured. */
   | { readonly kind: 'idle'; readonly removed?: true }
   | {
       readonly kind: 'standby';
       suspicion: Suspicion | null;
-      /** No new suspicion before. */
+      /** Start no new suspicion before this time. */
       suspectAfter: number;
       /** Since when this server should stream from the master but does not. */
       strayedSince: number | null;
-      /** It would leave for a rejoin, and too few others are there. */
+      /** The node needs a rejoin but waits, because too few voters would remain. */
       missed: { readonly source: string; readonly since: number; said: boolean } | null;
-      /** Since when it follows somebody's unfinished promotion, and that one is not writable. */
+      /** Since when it has followed a node whose promotion is unfinished and that is not writable. */
       deadEndSince: number | null;
-      /** When this worker last pointed its server nowhere. */
+      /** When this worker last pointed its server at no upstream. */
       leftAt: number;
       /** How far it has replayed, as last seen. */
       replayedTo: Lsn | null;
-      /** What the master has said of its WAL; null = not asked yet. */
+      /** Whether the master has the WAL that this standby needs; null = not asked yet. */
       wal: MissingWal | null;
       saidStrayed: boolean;
       receiverEndedAt: number;
-      /** When this worker last put its server under hold. */
+      /** When this worker last set the commit hold on its server. */
       heldAt: number;
       blocked: string | null;
     }
@@ -177,18 +194,18 @@ export type Role =
         | 'retire-again'
         | 'retired'
         | 'starting'
-        /** A switchover: being stopped; stopped, and the target is asked what it has; started again as master. */
+        /** In a switchover: shutting down; stopped and checking the target's WAL; restarting as master. */
         | 'stopping'
         | 'verifying'
         | 'resuming';
       retryAt: number;
       tries: number;
-      /** Half rewound or half copied data, as its last start has shown. */
+      /** The last start showed that the data directory is half rewound or half copied. */
       unfinished?: boolean;
-      /** Its data are to be marked as diverged (Observation.diverged). */
+      /** The data directory must be marked as diverged (Observation.diverged). */
       readonly diverged?: boolean;
       handover?: HandoverStop;
-      /** It was told that the server is left as it is. */
+      /** `server-left-alone` has been logged. */
       saidLeft?: boolean;
     }
   | {
@@ -204,33 +221,45 @@ export interface Keeper {
   now: number;
   readonly startedAt: number;
   readonly links: Map<string, Link>;
-  /** The one of `links` to the own server, which is always there. */
+  /** The link to the local server. It is always in `links`. */
   readonly own: Link;
-  /** Newest (epoch, version) row seen anywhere. */
+  /** The newest cluster state seen on any voter, by (epoch, version). */
   registry: Registry | null;
-  /** The row that `links` were last matched with; undefined = none yet. */
+  /** The cluster state that `links` was last matched with; undefined = none yet. */
   linksMatch: Registry | null | undefined;
   role: Role;
-  /** This worker won its place and has not begun an election since: a lease it holds is that of a master, not of a claim. */
+  /** This worker won an election and has not started another, so its lease is a master's, not a claim's. */
   leads: boolean;
-  /** The own server acknowledges nothing until this worker has won a majority. */
+  /** The local server acknowledges nothing until this worker has won a majority. */
   isHarmless: boolean;
-  /** It is so, and the voters are told (resignation.ts). */
+  /** `isHarmless` is true, and the worker tells the voters so (resignation.ts). */
   resigns: boolean;
-  /** What the own server showed last, also when it is dead. */
+  /** The cluster state last read from the local server. It is kept while the server is down. */
   lastOwnRow: Registry | null;
-  /** The own server's files may have a hold whose reload got lost, of this worker or the one before. A single walsender may have read it. */
+  /**
+   * The local server's files may contain a commit hold, from this worker or its predecessor, whose reload was
+   * lost. A single walsender may have read it all the same.
+   */
   namesInDoubt: boolean;
-  /** The last names of this reign that kept the promise of every row that others may go by; null = those of the next look. */
+  /**
+   * This master's last synchronous_standby_names that satisfied every cluster state on which other nodes may
+   * rely; null = take it from the next poll.
+   */
   safeNames: string | null;
-  /** A write of the own server's row, by this worker or the one before, may have been committed without an answer (local-cluster-state.ts). */
+  /**
+   * A write of the cluster state, by this worker or its predecessor, may have committed without an answer
+   * (links/local-cluster-state.ts).
+   */
   rowInDoubt: boolean;
   /** Epoch whose master this worker has itself seen writable. */
   seenMasterEpoch: number;
   seenMasterAt: number;
-  /** When another node last said, or a WAL receiver or the master's session on a voter showed, that the master is at work. */
+  /** The last indirect sign of life of the master: from a peer, a WAL receiver, or its session on a voter. */
   seenByPeerAt: number;
-  /** Since when this standby streams from nobody with the interval of an election, under that primary_conninfo. */
+  /**
+   * Since when this standby has had this primary_conninfo and an election's short retry interval without
+   * streaming.
+   */
   shortRetry: { readonly conninfo: string; readonly since: number } | null;
   nextId: number;
   random: number;
@@ -238,43 +267,48 @@ export interface Keeper {
   rejoinTries: number;
   pausedAt: SeenPause | null;
   saidPaused: boolean;
-  /** In which epoch an operator ended the pause on this server, the master being gone. */
+  /** The epoch in which an operator overruled the pause on this server because the master was gone. */
   overruledIn: number | null;
   handoverTrouble: string | null;
-  /** This worker has paused the PgBouncers for that request, in that epoch, and nobody is known to have resumed them. */
+  /** This worker paused the PgBouncers for that request and epoch, and has not seen them resumed. */
   poolsPaused: { readonly request: number; readonly epoch: number; readonly until: number } | null;
   /** This node handed over and gives the target time to become master. */
   yields: { readonly epoch: number; readonly target: string; readonly until: number } | null;
-  /** Elections in a row that ended with the own session: the next one waits longer each time. */
+  /** Consecutive elections that ended with the loss of the local session. Each makes the next wait longer. */
   brokenElections: number;
-  /** Decisions that come in each round of an outage: when last made, when last told, how many in a row. */
+  /**
+   * For each reason that recurs during an outage: when it last occurred, when it was last logged, and how
+   * often in a row.
+   */
   readonly said: Map<ReasonCode, { readonly at: number; readonly toldAt: number; readonly count: number }>;
-  /** Since when two nodes are alone with each other and quorum = auto; 'said' = it was warned of. */
+  /** Since when the cluster has had only two nodes with quorum = auto; 'said' = the warning was logged. */
   twoNodesSince: number | 'said' | null;
   /** Decisions not yet written to the events table. */
   readonly journal: ReasonRecord[];
   reportedState: string;
-  /** No report before. */
+  /** Send no report before this time. */
   reportAfter: number;
-  /** What an operator asked of this node when last heard, since when it is that, and when it was asked for. */
+  /** The operator's failover request: when it was last read, and since when it has been unchanged. */
   failoverRequest: { readonly acceptLoss: boolean; readonly heardAt: number; readonly since: number } | null;
   failoverRequestAskedAt: number;
-  /** This worker has not stood still for a lease_ttl since then. */
+  /** Since this time the worker has never stalled for longer than lease_ttl. */
   awakeSince: number;
-  /** A master was seen since that word accepted a loss. */
+  /**
+   * A master has been seen since the failover request accepted a loss, so that acceptance no longer counts.
+   */
   isLossOutdated: boolean;
   /** The local server's WAL position, and when it was first seen there. */
   walProgress: { readonly position: Lsn; readonly at: number } | null;
   diskStallLoggedAt: number;
   /** The epoch whose master was seen to lack WAL of its own (election/lost-wal.ts). */
   masterLostWalIn: number | null;
-  /** fencing_command is under way, for this election or one before. */
+  /** fencing_command is running, for this election or an earlier one. */
   fencingRuns: boolean;
-  /** The registry without voters whose loss an operator accepted, for one election; null = none under way. */
+  /** For one forced election: the cluster state without the voters that the operator gave up; null = none. */
   forced: { readonly before: Registry; readonly forced: Registry } | null;
 }
 
-/** Answers are matched to what was asked; this is what ingest hands on to the role. */
+/** An answer together with its command, as `ingest` passes it to the role. */
 export interface Arrived {
   readonly voter: string;
   readonly command: Command;

@@ -1,10 +1,10 @@
 /**
- * The words of the core: voters, the registry row, what a look at a server tells.
- * No behaviour here beyond tiny derivations; no I/O anywhere in this folder.
+ * The basic types of the core: voters, the cluster state, and the observation that a poll returns. Apart from
+ * small derived values there is no behaviour here.
  */
 import type { Lsn } from '../formats/lsn.js';
 
-/** Whoever has a vote: a node (server with worker) or a witness (a server that only lends its advisory lock). */
+/** A node (a server with a worker), or a witness (a server that has none of the data and only votes). */
 export interface Voter {
   readonly name: string;
   readonly kind: 'node' | 'witness';
@@ -12,15 +12,15 @@ export interface Voter {
   /** Database in which this voter's advisory lock lives. Advisory locks are per database. */
   readonly database: string;
   readonly seqno: number;
-  /** Of a witness: the one server that was added. On any other its vote is void. */
+  /** For a witness: the server that was added. The vote of any other server in its place is void. */
   readonly identity?: WitnessIdentity;
-  /** Of a registered node, where planned: no candidate, and its worker leaves its server as it is. */
+  /** For a node in maintenance: it is no candidate, and its worker leaves its server alone. */
   readonly maintenance?: boolean;
-  /** Of a registered node, where planned: in place of its own setting. */
+  /** For a node: the priority that an operator set. It overrides the node's own setting. */
   readonly priority?: number;
-  /** Of every registered node while the cluster is paused. */
+  /** Set on every registered node while the cluster is paused. */
   readonly pause?: 'on' | 'ending';
-  /** Of the registered master: what is asked of it. */
+  /** Set on the registered master: the request that it has to carry out. */
   readonly request?: OpenRequest;
 }
 
@@ -30,33 +30,37 @@ export interface OpenRequest {
   readonly kind: 'switchover' | 'failover';
   readonly target: string | null;
   readonly state: 'asked' | 'running' | 'handing-over';
-  /** Epoch in which it was asked or taken up. */
+  /** The epoch in which the request was made or accepted. */
   readonly epoch: number;
 }
 
-/** What tells a witness from the server that took its place: another one, a promoted copy, a restored snapshot. */
+/**
+ * Distinguishes a witness from a server in its place: another server, a promoted copy, a restored snapshot.
+ */
 export interface WitnessIdentity {
-  /** Fresh with each add_witness; the key of the row there, so that rows of earlier times are never read. */
+  /** New for each add_witness. It is the key of the row on the witness, so older rows are never read. */
   readonly token: string;
   readonly systemIdentifier: string;
   readonly timeline: number;
-  /** Address of the server as it sees it itself; '' = a local socket. */
+  /** The server's address as the server itself sees it; '' = a local socket. */
   readonly address: string;
 }
 
-/** Tells a timeline from another one of the same number. */
+/** Distinguishes two timelines that have the same number. */
 export interface Promotion {
   readonly timeline: number;
   readonly id: string;
-  /** In which epoch it was fought for; not known of a timeline that a master kept, or of earlier releases. */
+  /**
+   * The epoch of its election. Unknown for a timeline that a master kept, and for those of older releases.
+   */
   readonly epoch?: number;
 }
 
-/** The one-row table `pgkeeper.cluster_state`. */
+/** The cluster state: the one row of `pgkeeper.cluster_state`. */
 export interface Registry {
   readonly epoch: number;
   readonly version: number;
-  /** Fresh with every promotion: the last one of this history. */
+  /** The id of the last promotion in this history. Every promotion gets a new one. */
   readonly promotionId: string | null;
   /** The promotion behind each timeline of this history, oldest first. */
   readonly promotions: readonly Promotion[];
@@ -66,13 +70,13 @@ export interface Registry {
   readonly syncWish: string;
   /** R: acknowledged commits are on `syncNeeded` of these. */
   readonly syncMembers: readonly string[];
-  /** k_r. 0 while `syncWished` > 0 means degraded. */
+  /** k. The cluster is degraded if this is 0 while `syncWished` > 0. */
   readonly syncNeeded: number;
-  /** k of the wish; 0 = the user wishes no synchronous replication. */
+  /** The k of the desired configuration; 0 = synchronous replication is not configured. */
   readonly syncWished: number;
   /** Voters in force; changed one at a time by the master's worker. */
   readonly voters: readonly Voter[];
-  /** What add_node and del_node ask for. */
+  /** The registered nodes and witnesses. add_node and del_node change this list, and `voters` follows. */
   readonly nodes: readonly Voter[];
 }
 
@@ -99,29 +103,30 @@ export interface ReplicationRow {
 }
 
 /**
- * Whoever has more of the old timeline than this one branched off from shows as streaming for a moment each time it asks, and tells its own end
- * as flushed. It was never sent so much.
+ * Whether a standby really streams this server's history. One with WAL beyond the fork point shows as
+ * streaming for a moment on each attempt, and reports its own end of WAL as flushed. It can be recognised
+ * because that is more than it was sent.
  */
 export function isOnThisHistory({ state, sentLsn, flushLsn }: ReplicationRow): boolean {
   return state === 'streaming' && sentLsn !== null && (flushLsn === null || sentLsn >= flushLsn);
 }
 
-/** That standby has this server's history on its disk, up to `lsn` at least. */
+/** Whether that standby has flushed this server's history at least up to `lsn`. */
 export function hasFlushed(row: ReplicationRow, lsn: Lsn): boolean {
   return isOnThisHistory(row) && row.flushLsn !== null && row.flushLsn >= lsn;
 }
 
-/** States by which a worker shows that its server is no master: dead, or to start as a standby only. */
+/** Worker states that show that its server is no master: it is dead, or can start only as a standby. */
 export const fencedStates: readonly string[] = ['fenced', 'rejoining'];
 
 export interface WorkerTrace {
   readonly name: string;
   readonly silentMs: number;
-  /** It shows one of the fencedStates. A witness does not tell. */
+  /** The worker shows one of the `fencedStates`. A witness does not report this. */
   readonly fenced: boolean;
 }
 
-/** What one look at a server tells (one statement, one snapshot). */
+/** The result of one poll of a server: one statement, one snapshot. */
 export interface Observation {
   readonly systemIdentifier: string;
   /** pg_keeper.node_name of that server, when set. */
@@ -131,22 +136,28 @@ export interface Observation {
   readonly timeline: number;
   /** Master: flushed position. Standby: greatest(receive, replay). */
   readonly received: Lsn;
-  /** Standby: replayed position; on the own server `received`, if only the beginning of a record is left. Master: same as received. */
+  /**
+   * Standby: the replayed position. On the local server it equals `received` if only a partial record is
+   * left. Master: same as `received`.
+   */
   readonly replayed: Lsn;
-  /** A standby that has read its local WAL to the end since its start; before, `received` says too little. */
+  /** The standby has read its local WAL to the end since it started. Until then `received` may be too low. */
   readonly readToEnd: boolean;
   readonly replayPaused: boolean;
-  /** A standby that has replayed what there is, also from an archive, and waits for more. */
+  /** The standby has replayed all available WAL, including the archive's, and waits for more. */
   readonly waitsForWal: boolean;
-  /** A standby whose replay stands still for a pause, a delay, or a query that needs what it would remove. */
+  /** The standby's replay is blocked by a pause, an apply delay or a recovery conflict. */
   readonly replayHeldUp: boolean;
   /** restore_command is set: as a standby it takes WAL from an archive, too. */
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;
   readonly primaryConninfo: string;
-  /** Highest epoch fought for that this server was told of: in primary_conninfo, or in the row of a witness; 0 = none. */
+  /**
+   * The highest epoch for which this voter took part in an election; 0 = none. A node keeps it in
+   * primary_conninfo, and a witness in its row.
+   */
   readonly ballot: number;
-  /** Of a witness: its own address, part of its identity. */
+  /** For a witness: its own address, which is part of its identity. */
   readonly address: string;
   /** synchronous_standby_names in effect in a backend. */
   readonly names: string;
@@ -154,25 +165,25 @@ export interface Observation {
   readonly fenced: boolean;
   /** Fenced because it was restored from a backup and has written WAL of its own since. Only a fresh copy helps. */
   readonly diverged?: boolean;
-  /** Of a server that was promoted by hand: where it left the last timeline of its cluster state. */
+  /** For a server that was promoted by hand: where it left the last timeline of its cluster state. */
   readonly forkedAt?: Lsn | undefined;
-  /** When it was started, by its own clock, ms since 1970: each start has its own. */
+  /** The server's start time by its own clock, in ms since 1970. It identifies one run of the server. */
   readonly startedAt: number;
   /** Age of this server's shared memory (checkpointer start), ms: locks older than that do not exist. */
   readonly birthAgeMs: number;
   readonly priority: number;
-  /** That of the worker beside this server; missing where none shows it. */
+  /** The lease_ttl of that server's worker; missing if no worker shows it. */
   readonly leaseTtlMs?: number | undefined;
   readonly replication: readonly ReplicationRow[];
-  /** Workers of this cluster with a session there, and for how long each has said nothing on it, ms. */
+  /** This cluster's workers that have a session on that server, and how long each has been silent. */
   readonly workers: readonly WorkerTrace[];
-  /** The row of this server's own registry, as replayed; of a witness: the row it was given. */
+  /** The cluster state as that server has replayed it. For a witness: the one last written to it. */
   readonly registry: Registry | null;
-  /** That row could not be read: it is the one that this worker read there last. */
+  /** The cluster state could not be read. `registry` is what this worker last read from that server. */
   readonly isRemembered?: true;
-  /** An operator's session here says that the pause is over although no master can write it. */
+  /** An operator's session on that server overrules the pause, because no master is there to end it. */
   readonly overruled: boolean;
-  /** Names of the physical replication slots that WAL can be streamed by. */
+  /** Names of the physical replication slots that are usable for streaming. */
   readonly slots?: readonly string[];
   /** wal_retrieve_retry_interval comes from the keeper's override. */
   readonly retryOverride: boolean;
@@ -206,8 +217,8 @@ export function pollDeadlineMs(settings: CoreSettings): number {
 }
 
 /**
- * Polls that a server may take from the connection to the first query. One with more to do than it can is not made to begin anew:
- * N x N sessions that are all given up and opened again kept slow machines busy for good.
+ * How many poll deadlines a server gets from the connection to the first query. Reconnecting to an overloaded
+ * server adds load: N x N sessions that time out and reopen can keep slow machines busy forever.
  */
 export const startupPolls = 3;
 
@@ -216,7 +227,7 @@ export function leaseMarginMs(settings: Pick<CoreSettings, 'leaseTtlMs'>): numbe
   return Math.max(20, settings.leaseTtlMs * 0.05);
 }
 
-/** The resting value of synchronous_standby_names: a name nobody has, so commits wait and reads go on. */
+/** The commit hold: a synchronous_standby_names that matches no standby, so commits wait and reads go on. */
 export const holdNames = 'pgkeeper_hold';
 
 /** Why a session or a connection attempt failed, as far as decisions care. */
@@ -232,12 +243,12 @@ export type LinkFailure =
   | 'foreign'
   | 'closed';
 
-/** Did that failure show a living PostgreSQL on the other side? */
+/** Whether that failure shows that PostgreSQL is running on the other side. */
 export function isSignOfLife(failure: LinkFailure): boolean {
   return failure === 'speaks' || failure === 'starting-up' || failure === 'shutting-down';
 }
 
-/** Each attempt to connect is a process of its own there, and the server ends only after the last of them. */
+/** Whether the server is shutting down. Each connection attempt starts a process that delays the shutdown. */
 export function isStopping(failure: LinkFailure | null): boolean {
   return failure === 'planned-stop' || failure === 'shutting-down';
 }
