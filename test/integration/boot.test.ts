@@ -92,10 +92,7 @@ describe('pgkeeper fence-after-boot', {
     await three.untilAllVote(master.name);
     // The guard goes, too: its deadline would end a server that takes long to come up.
     await losePower(master);
-    assert.match(
-      await boot(master),
-      /nothing to do: its worker has kept this server since the host was started/,
-    );
+    assert.match(await boot(master), /nothing to do: its worker has managed this server since the last boot/);
     const [row] = await server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
     assert.equal(row?.standby, false);
     worker.start();

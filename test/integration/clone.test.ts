@@ -175,7 +175,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     assert.ok(existsSync(copying), 'half a copy is left');
     const again = await pgkeeper(args.slice(0, -2));
     assert.equal(again.code, 0, again.err);
-    assert.match(again.err, /an earlier copy was broken off/);
+    assert.match(again.err, /an earlier copy was interrupted/);
     assert.deepEqual(readdirSync(folder), ['data']);
     assert.equal(serverProcesses(data).length, 0);
     const { primary_conninfo: follow } = Object.fromEntries(
@@ -248,7 +248,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       /is not empty/,
       /--rate-limit/,
       /--timeout/,
-      /at work on/,
+      /is running on/,
     ];
     for (const one of every) assert.match(all.err, one);
     const hba = join(master.server.dataDirectory, 'pg_hba.conf');

@@ -92,7 +92,7 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
   step('clients wait for it, see no error, and then write to the new master', async () => {
     const { old, target } = await ready();
     const rehearsal = await pgkeeper(['switchover', target.name, '--dry-run', '-d', old.server.conninfo()]);
-    assert.match(rehearsal.out, /ok {2} PgBouncer 127\.0\.0\.1:\d+ answers and obeys/);
+    assert.match(rehearsal.out, /ok {2} PgBouncer 127\.0\.0\.1:\d+ answers and accepts admin commands/);
     assert.equal(rehearsal.code, 0, rehearsal.out + rehearsal.err);
     const before = writers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0);
     for (const writer of writers) writer.longestMs = 0;

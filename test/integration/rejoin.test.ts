@@ -176,7 +176,7 @@ describe('coming back', { concurrency: false }, () => {
     const result = await rejoin(standby, '--copy');
     assert.equal(result.code, 0, result.err);
     assert.match((JSON.parse(result.out) as Report).detail, /fresh copy/);
-    assert.match(result.err, /is no node of this cluster any more.* pgkeeper add-node/);
+    assert.match(result.err, /is no longer a node of this cluster.* pgkeeper add-node/);
     const conninfo = standby.server.conninfo(keeperRole);
     const added = await pgkeeper(['add-node', standby.name, conninfo, '--no-wait', ...onMaster]);
     assert.equal(added.code, 0, added.err);

@@ -79,14 +79,11 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
       const master = await three.master();
       for (const name of ['n2', 'n3']) {
         const { worker } = three.node(name);
-        const text = `${older}; on the master: pgkeeper migrate; the worker goes on with them`;
+        const text = `${older}; on the master: pgkeeper migrate; the worker continues to use them`;
         await until('the log says so', () => readFileSync(worker.logPath, 'utf8').includes(text));
       }
       const check = await pgkeeper(['check', '-d', master.server.conninfo()]);
-      assert.match(
-        check.out.replaceAll(/\s+/g, ' '),
-        new RegExp(`${older}; the cluster is kept all the same`),
-      );
+      assert.match(check.out.replaceAll(/\s+/g, ' '), new RegExp(`${older}; automatic failover still works`));
       assert.equal(check.code, 0, check.out);
       const own = master.server.conninfo();
       const refused = await pgkeeper(['add-witness', 'w', own, '-d', own]);

@@ -81,7 +81,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
       assert.equal(row.state, 'witness');
       assert.equal(row.lease, 'n1');
       const check = await pgkeeper(['check', ...(await on())]);
-      assert.match(check.out, /lends its vote and keeps row/);
+      assert.match(check.out, /votes and stores cluster state/);
       assert.doesNotMatch(check.out, /two nodes/);
       const [{ role, state }] = (await two
         .node('n2')

@@ -40,7 +40,7 @@ test('T of a worker counts as it is, whatever its server shows', () => {
   const cluster = clusterOf({ n2: { look: { workerSettings: short } } });
   const [found] = findingsOfAgreement(cluster, []);
   assert.equal(found?.level, 'problem');
-  assert.match(found?.text ?? '', /lease_ttl is 10s on n1, but T is only 3s on n2/);
+  assert.match(found?.text ?? '', /lease_ttl is 10s on n1, but the failover timeout T is only 3s on n2/);
   assert.match(found?.mend ?? '', /a flag, the environment or a --config file/);
   assert.equal(forecastOf(cluster).outage?.failover_time_ms, 3000);
 });

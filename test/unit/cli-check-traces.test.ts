@@ -44,7 +44,7 @@ test('commits that no hold stops are a warning with sync off', () => {
     const settings = { ...goodSettings, synchronous_commit: { value, source: 'configuration file' } };
     return told(commitFindings(factsOfServer('n1', { settings, syncWish: '' })));
   };
-  assert.match(found('off'), /^warning n1: synchronous_commit is off: no worker can hold/);
+  assert.match(found('off'), /^warning n1: synchronous_commit is off: the worker cannot block/);
   assert.equal(found('on'), '');
 });
 

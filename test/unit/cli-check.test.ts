@@ -312,7 +312,7 @@ test('a witness that a copy of the cluster or another cluster uses too', () => {
   assert.match(beside([{ name: 'n1', places: 2 }]).join(' '), /n1 from 2 addresses/);
   assert.match(
     beside([...usual, { name: 'x', places: 1 }]).join(' '),
-    /\(x\): of a copy of this cluster, .* or of a node that was removed/,
+    /\(x\): they belong to a removed node, or to a copy of this cluster/,
   );
   assert.match(beside(usual, 2).join(' '), /shared with 2 other clusters/);
   assert.match(beside(usual, 0, 'm1').join(' '), /a node of a cluster of its own \(m1\)/);

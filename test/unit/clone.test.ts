@@ -88,7 +88,7 @@ test('what is no data directory is not replaced, whatever is forced; half a copy
     found.complete({}, 'this copy');
   };
   try {
-    await assert.rejects(judge('home', false), /home is not empty, and is no data directory of PostgreSQL/);
+    await assert.rejects(judge('home', false), /home is not empty, and is not a PostgreSQL data directory/);
     await judge('half', true);
   } finally {
     rmSync(parent, { recursive: true });

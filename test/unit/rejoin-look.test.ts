@@ -65,6 +65,6 @@ test('a server that replays may be waited for only where its files make it a fen
 
 test('who was taken out of the registry is told to add the node, and not to start a worker for nothing', () => {
   assert.equal(nextStep('n2', registry), 'start its worker now');
-  assert.match(nextStep('n9', registry), /n9 is no node .* pgkeeper add-node n9 CONNINFO/);
+  assert.match(nextStep('n9', registry), /n9 is no longer a node .* pgkeeper add-node n9 CONNINFO/);
   assert.equal(nextStep('n9', null), 'start its worker now');
 });

@@ -99,7 +99,7 @@ function strangerRefusal(nodeName: string, master: string): CommandFailure {
     exitCodes.refused,
     `no node is called ${nodeName}, and this server takes writes in a cluster whose master is ${master}`,
     [
-      `Is this ${master}? Then its worker goes by that name: set pg_keeper.node_name (or --node-name, PGKEEPER_NODE_NAME) to ${master}.`,
+      `Is this ${master}? Then its worker must use that name: set pg_keeper.node_name (or --node-name, PGKEEPER_NODE_NAME) to ${master}.`,
       'Was this node removed? Then its server needs no worker.',
     ],
   );
@@ -114,7 +114,7 @@ async function refuseDuplicateName(nodeName: string, conninfo: string, own: Iden
   if (there === null || there.server === own.server || !there.goes_by_it) return;
   throw new CommandFailure(
     exitCodes.refused,
-    `${nodeName} is another server: the registry has it at ${describeTarget(conninfo)}, and that answers by this name`,
+    `${nodeName} is another server: the registry has it at ${describeTarget(conninfo)}, where a server of that name is running`,
     [
       `Is this one a copy of it? Give it a pg_keeper.node_name of its own, and the same as application_name in primary_conninfo.`,
       `Has ${nodeName} moved here? Stop the other server first, then, on the master: UPDATE pgkeeper.node_info SET conninfo = '...' WHERE name = '${nodeName.replaceAll("'", "''")}';`,

@@ -28,7 +28,7 @@ export async function runFenceAfterBoot(options: FenceAfterBootOptions): Promise
   if (options.json === true) printJson({ fenced: untouched === null, reason: untouched });
   say(
     untouched === null
-      ? 'this host was started anew since a worker kept the server: it starts as a standby, and its worker makes it master again if it may be'
+      ? 'this host has rebooted since a worker managed the server: it starts as a standby, and its worker makes it master again if that is safe'
       : `nothing to do: ${untouched}`,
   );
   return exitCodes.done;
@@ -49,7 +49,7 @@ function fence(path: string): void {
   } catch (error) {
     throw new CommandFailure(
       exitCodes.failed,
-      `the server starts as its files say: ${messageOf(error)}`,
+      `could not fence the server, so it may start as a master: ${messageOf(error)}`,
       [strangersHint(path, ownCall()) ?? []].flat(),
     );
   }
@@ -61,8 +61,8 @@ function whyUntouched(path: string): string | null {
   // is fenced, it would start as a second master.
   if (!runs && readUnfinished(path) !== null) return null;
   const boot = keptInBoot(path);
-  if (boot === 'none') return 'no worker keeps this server';
-  if (boot === 'this') return 'its worker has kept this server since the host was started';
+  if (boot === 'none') return 'no worker manages this server';
+  if (boot === 'this') return 'its worker has managed this server since the last boot';
   for (const name of ['standby.signal', 'recovery.signal'])
     if (existsSync(join(path, name))) return `${name} is there, so it does not start as a master`;
   return runs ? 'the server runs' : null;

@@ -24,7 +24,7 @@ export async function handOver(
     else log(`a switchover is under way (request ${first.id}): the worker stops when it is over`);
     let request = await untilFinished([ownConninfo, ...first.others], first.id, boundMs, tellNobody);
     if (!first.mine && request !== null && request.state !== 'done') {
-      log(`handover: request ${first.id} ${request.state}, ${request.reason}; asking anew`);
+      log(`handover: request ${first.id} ${request.state}, ${request.reason}; requesting another switchover`);
       const { id, others } = await openRequest(ownConninfo);
       request = await untilFinished([ownConninfo, ...others], id, until - performance.now(), tellNobody);
     }

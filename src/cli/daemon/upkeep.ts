@@ -204,7 +204,7 @@ export class WorkerUpkeep {
     if (text === this.#schemaSaid) return;
     this.#schemaSaid = text;
     if (verdict.kind === 'usable') logger.info(`the installed objects have version ${verdict.version} now`);
-    else logger.warn(`${text}${verdict.kind === 'differs' ? '; the worker goes on with them' : ''}`);
+    else logger.warn(`${text}${verdict.kind === 'differs' ? '; the worker continues to use them' : ''}`);
   }
 
   #saySlots({ done, failures }: SlotReport): void {
@@ -232,5 +232,5 @@ function levelOf(action: SlotAction): 'debug' | 'info' | 'warn' {
 
 function failed(error: unknown): SlotReport {
   const text = messageOf(error);
-  return { done: [], failures: [`the replication slots could not be looked at: ${text}`] };
+  return { done: [], failures: [`could not check the replication slots: ${text}`] };
 }

@@ -56,7 +56,7 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
     throw new CommandFailure(
       exitCodes.refused,
       `another worker runs for ${settings.dataDirectory} on this host`,
-      ['One is enough. To start this one instead, stop that one first (systemctl stop pgkeeper).'],
+      ['To start this one instead, stop that one first (systemctl stop pgkeeper).'],
     );
   await refuseWrongPlace(loaded, settings);
   const daemon = new Daemon(request, loaded, settings, handover);
@@ -115,7 +115,7 @@ class Daemon {
     const { watchdogMs } = this.#service;
     if (watchdogMs !== null && watchdogMs > settings.leaseTtlMs / 2)
       this.#logger.warn(
-        `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a worker that hangs costs a failover`,
+        `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a hung worker would cause a failover`,
       );
   }
 
@@ -287,7 +287,7 @@ class Daemon {
         whenDone();
       },
       (error: unknown) => {
-        this.#logger.error({ error: String(error) }, 'settings could not be read again');
+        this.#logger.error({ error: String(error) }, 'could not reload the settings');
         whenDone();
       },
     );

@@ -22,7 +22,7 @@ export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly Server
 }
 
 const places =
-  ' in postgresql.conf, then SELECT pg_reload_conf(); a flag, the environment or a --config file of a worker may say otherwise (pgkeeper check on its host shows it)';
+  ' in postgresql.conf, then SELECT pg_reload_conf(); a flag, the environment or a --config file of a worker may override it (pgkeeper check on its host shows it)';
 
 /**
  * Every node's lease_ttl must be below every node's T. Any node may become master, and no other may be
@@ -68,7 +68,7 @@ function timeFindings(cluster: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'lease_ttl',
-        `lease_ttl is ${formatDuration(longest.lease)} on ${longest.name}, but T is only ${formatDuration(shortest.failover)} on ${shortest.name}`,
+        `lease_ttl is ${formatDuration(longest.lease)} on ${longest.name}, but the failover timeout T is only ${formatDuration(shortest.failover)} on ${shortest.name}`,
         `give every node the same pg_keeper.keepalive_time, keepalive_count and lease_ttl${places}`,
       ),
     );
@@ -82,7 +82,7 @@ function timeFindings(cluster: ClusterPoll): readonly Finding[] {
         null,
         'keepalive_time',
         `the nodes have different settings: ${list}`,
-        `give every node the same${places}`,
+        `give every node the same values${places}`,
       ),
     );
   } else if (found.length === 0)
@@ -125,8 +125,8 @@ export function ownWorkerFindings(
       'warning',
       settings.nodeName,
       'settings',
-      `its worker goes by other settings than those below: ${list.join(', ')}`,
-      'its flags, environment or --config file say so, which this command was not given; or it has yet to take up a change (10 s)',
+      `its worker runs with other settings than this command found: ${list.join(', ')}`,
+      'give this command the flags, environment and --config file of the worker; after a reload, allow the worker 10 s',
     ),
   ];
 }
@@ -188,7 +188,7 @@ function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
       null,
       'pgbouncer',
       `pg_keeper.pgbouncer differs between the servers: ${list}; after a switchover the new master resumes only the clients of those that it knows`,
-      'name the same in postgresql.conf of every server, then SELECT pg_reload_conf(); or in the environment of every worker alone',
+      'set the same list in postgresql.conf of every server, then SELECT pg_reload_conf(); or set it only in the environment of every worker',
     ),
   ];
 }
@@ -207,7 +207,7 @@ function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]
         'warning',
         name,
         'pg_hba.conf',
-        `pg_hba.conf of ${registry.master} lets in clients by lines that ${name} does not have: after a failover to it they may be refused`,
+        `pg_hba.conf of ${registry.master} has client rules that ${name} does not have: after a failover to it they may be refused`,
         ['in pg_hba.conf there, then SELECT pg_reload_conf();', ...missing].join('\n'),
       ),
     ];

@@ -59,8 +59,8 @@ function silentFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly
         'reachability',
         `cannot be reached from here${nor}: ${failureText(look.failure)}`,
         look.failure.kind === 'auth'
-          ? `that server runs, and takes neither that user nor password: correct user and password in its conninfo in pgkeeper.${voter.kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`
-          : `start that server, if it is down; if it has moved, its conninfo in pgkeeper.${voter.kind}_info must lead there`,
+          ? `that server runs, but rejects the user or password: correct user and password in its conninfo in pgkeeper.${voter.kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`
+          : `start that server, if it is down; if it has moved, its conninfo in pgkeeper.${voter.kind}_info must point to the new address`,
       ),
     ];
   });
@@ -163,7 +163,7 @@ function clockFindings(cluster: ClusterPoll): readonly Finding[] {
         'warning',
         voter.name,
         'clock',
-        `its clock is ${by} ${direction} this host's; decisions do not depend on it, times in events do`,
+        `its clock is ${by} ${direction} this host's; this affects only the times in events`,
         'run a time service (chrony, systemd-timesyncd) on every host',
       ),
     ];

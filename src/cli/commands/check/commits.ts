@@ -22,7 +22,7 @@ const waitsForNobody = (value: string | null) => value === 'off' || value === 'l
 function holdFindings(facts: ServerFacts): readonly Finding[] {
   const value = settingOf(facts, topic);
   if (!waitsForNobody(value)) return [];
-  const text = `${topic} is ${value}: no worker can hold such commits back, so after several faults at once two servers may acknowledge them (docs/limits.md)`;
+  const text = `${topic} is ${value}: the worker cannot block such commits, so after several faults at once two servers may acknowledge them (docs/limits.md)`;
   return [finding('warning', facts, topic, text, mend)];
 }
 
@@ -33,7 +33,7 @@ function waitFindings(facts: ServerFacts): readonly Finding[] {
     return [finding('warning', facts, topic, text, mend)];
   }
   if (!waitsForNobody(value)) return [];
-  const text = `${topic} is ${value}: commits do not wait for the standbys that synchronous_standby_names names`;
+  const text = `${topic} is ${value}: commits do not wait for the standbys in synchronous_standby_names`;
   return [finding('problem', facts, topic, text, mend)];
 }
 

@@ -198,7 +198,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
       unknown
     >[];
   const [row] = (await ask(factsSql, [settingNames])) as unknown as readonly FactsRow[];
-  if (row === undefined) throw new Error('the server told nothing of itself');
+  if (row === undefined) throw new Error('the server returned no row for the current role');
   const schema = await installedSchema((sql) => ask(sql));
   const missingRights = async () => {
     if (row.superuser || row.version_num < 150_000) return [];

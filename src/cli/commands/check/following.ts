@@ -163,7 +163,7 @@ export function judgeFollowing({ refusals, untold }: Following): readonly Findin
         'following',
         untold.length === 0
           ? 'every node could follow every other'
-          : `every node could follow every other, as far as this host can tell; run pgkeeper check on the host of ${untold.join(' and ')} too, whose password file counts there`,
+          : `every node could follow every other, as far as this host can tell; run pgkeeper check on the host of ${untold.join(' and ')} too, to test the password file there`,
       ),
     ];
   const groups = new Map<string, Refusal[]>();
@@ -184,7 +184,7 @@ function judgeGroup({ to, user, reason, isCertain }: Refusal, group: readonly Re
       'warning',
       to,
       'following',
-      `refuses this host with what ${names} would stream with (user ${user}): ${reason}`,
+      `refuses this host with the replication credentials of ${names} (user ${user}): ${reason}`,
       `run pgkeeper check on the host of ${names} too, as the user who runs PostgreSQL`,
     );
   const text = `refuses ${names}, which would have to stream from it as ${user} if the master failed (${reason}); with synchronous replication it would not be promoted then`;
@@ -201,7 +201,7 @@ function fixOf(to: string, user: string, reason: string, group: readonly Refusal
   }
   if (/password/i.test(reason))
     return `on ${names}: write the password into primary_conninfo, or for every node into ~/.pgpass of the user who runs PostgreSQL:\n*:*:*:${user}:PASSWORD`;
-  return `on ${names}: the user, password and TLS options of primary_conninfo must fit ${to} too`;
+  return `on ${names}: the user, password and TLS options of primary_conninfo must also be valid for ${to}`;
 }
 
 /** The method md5 also accepts passwords that are stored as SCRAM. */

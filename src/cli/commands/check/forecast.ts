@@ -43,7 +43,7 @@ function verdictFindings(forecast: Forecast, found: readonly Finding[]): readonl
   const { blocked_by: blockedBy, would_promote: next, master, way_out: wayOut } = forecast;
   if (blockedBy.length > 0) {
     const text = `a failover now would be blocked: ${blockedBy.join('; ')}`;
-    return [about('problem', null, 'failover', text, wayOut ?? 'pgkeeper explain says more')];
+    return [about('problem', null, 'failover', text, wayOut ?? 'see pgkeeper explain')];
   }
   const isDoubtful = found.some(({ level, node }) => level === 'problem' && (node === null || node === next));
   return isDoubtful

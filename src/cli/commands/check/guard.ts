@@ -39,7 +39,7 @@ export async function guardFindings(
           'warning',
           own.name,
           'guard',
-          'no guard runs beside this master: if its worker is killed or hangs, nobody ends it',
+          'no guard runs beside this master: if its worker is killed or hangs, nothing stops the server',
           'the log of the worker says why it does not start',
         ),
   ];

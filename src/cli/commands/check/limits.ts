@@ -13,7 +13,7 @@ export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[]
     .flatMap((standby) => standbyLimits.flatMap((name) => limitFinding(name, master, standby) ?? []));
   return found.length > 0 || facts.length < 2
     ? found
-    : [about('ok', null, 'limits', 'every standby has the limits of the master')];
+    : [about('ok', null, 'limits', 'max_connections and the other standby limits match the master')];
 }
 
 function valuesOf({ settings }: ServerFacts, name: string): { readonly now: number; readonly next: number } {

@@ -21,7 +21,10 @@ function pollEach(conninfos: readonly string[]): Promise<readonly PoolPoll[]> {
   return Promise.all(
     conninfos.map(async (conninfo) => {
       const problem = await examineConsole(conninfo, 'pgkeeper');
-      return { ok: problem === null, text: problem ?? `PgBouncer ${placeOf(conninfo)} answers and obeys` };
+      return {
+        ok: problem === null,
+        text: problem ?? `PgBouncer ${placeOf(conninfo)} answers and accepts admin commands`,
+      };
     }),
   );
 }
@@ -38,7 +41,7 @@ export async function poolFindings(settings: LoadedSettings, node: string): Prom
   const consoles = consolesOf(settings);
   // An invalid setting is reported elsewhere.
   if (consoles.kind === 'problem') return [];
-  const mend = 'a switchover fails by it: mend it, or take it out of pg_keeper.pgbouncer';
+  const mend = 'a switchover would fail: fix this PgBouncer, or remove it from pg_keeper.pgbouncer';
   return (await pollEach(consoles.conninfos)).map(({ ok, text }) =>
     about(ok ? 'ok' : 'warning', node, 'pgbouncer', text, ok ? null : mend),
   );

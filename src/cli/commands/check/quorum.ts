@@ -33,13 +33,13 @@ function workerFindings(cluster: ClusterPoll): readonly Finding[] {
           'worker',
           look.observation.inRecovery
             ? 'no worker runs beside it, so it cannot be promoted'
-            : 'no worker runs beside it, so nobody keeps or fences this master',
+            : 'no worker runs beside it, so this master is neither monitored nor fenced',
           `on its host: pgkeeper worker (or systemctl start pgkeeper)`,
         ),
       );
     else if (look.observation.fenced)
       found.push(about('warning', name, 'state', `is fenced (${state}): it waits to follow a master`, null));
-    else found.push(about('ok', name, 'worker', `its worker says ${state}`));
+    else found.push(about('ok', name, 'worker', `its worker reports ${state}`));
     if (!cluster.registry.voters.some((voter) => voter.name === name))
       found.push(
         about(
@@ -65,7 +65,7 @@ function plannedFindings({ registry }: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'pause',
-        'the cluster is paused: nobody is promoted or fenced by itself',
+        'the cluster is paused: no node is promoted or fenced automatically',
         'when the work is done: pgkeeper resume',
       ),
     );
@@ -76,7 +76,7 @@ function plannedFindings({ registry }: ClusterPoll): readonly Finding[] {
           'warning',
           name,
           'maintenance',
-          'is in maintenance: no candidate, its server is left as it is',
+          'is in maintenance: it will not be promoted, and its worker leaves its server alone',
           `when the work is done: pgkeeper maintenance ${name} off`,
         ),
       );
@@ -98,7 +98,7 @@ function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
           'problem',
           name,
           'witness',
-          `another server answers in its place (timeline ${observation.timeline}, address ${observation.address || 'a local socket'}): its vote is void`,
+          `a different server answers at its address (timeline ${observation.timeline}, address ${observation.address || 'a local socket'}): its vote does not count`,
           `on the master: pgkeeper add-witness under another name, then pgkeeper del-witness ${name}`,
         ),
       ];
@@ -113,17 +113,17 @@ function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
         ),
       ];
     const kept = observation.registry;
-    const row = kept === null ? 'nothing yet' : `row ${kept.epoch}.${kept.version} of the registry`;
+    const row = kept === null ? 'nothing yet' : `cluster state ${kept.epoch}.${kept.version}`;
     const isPresent = kept !== null && compareRegistry(kept, registry) >= 0;
     return [
       ...neighbourFindings(cluster, name, look.neighbours),
       isPresent
-        ? about('ok', name, 'witness', `lends its vote and keeps ${row}`)
+        ? about('ok', name, 'witness', `votes and stores ${row}`)
         : about(
             'warning',
             name,
             'witness',
-            `keeps ${row}; ${registry.epoch}.${registry.version} is the newest`,
+            `stores ${row}; ${registry.epoch}.${registry.version} is the newest`,
             null,
           ),
     ];
@@ -145,14 +145,14 @@ function neighbourFindings(
   );
   if (strangers.length > 0) {
     const who = strangers.map(({ name, places }) => (places > 1 ? `${name} from ${places} addresses` : name));
-    const said = `workers that are not of this cluster use it under the same system identifier (${who.join(', ')}): of a copy of this cluster, which takes its lock, or of a node that was removed`;
-    const mend = `where a removed node was: systemctl disable --now pgkeeper; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
+    const said = `workers that are not of this cluster use it under the same system identifier (${who.join(', ')}): they belong to a removed node, or to a copy of this cluster, which competes for its vote`;
+    const mend = `on the host of a removed node: systemctl disable --now pgkeeper; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
     found.push(about('warning', witness, 'witness', said, mend));
   }
   const ownName = neighbours?.ownName ?? null;
   if (ownName !== null) {
-    const said = `its server is a node of a cluster of its own (${ownName}): when another node is master there, it is a standby and its vote is void`;
-    const mend = 'take a server that nothing else fails over';
+    const said = `its server is a node of a cluster of its own (${ownName}): when another node is master there, it is a standby and its vote does not count`;
+    const mend = 'use a server that is not part of another failover cluster';
     found.push(about('warning', witness, 'witness', said, mend));
   }
   const clusters = neighbours?.clusters ?? 0;
@@ -211,8 +211,8 @@ function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
         'warning',
         null,
         'quorum',
-        `${voters.length} voters bear the loss of ${voters.length - quorum.needed}, no more than ${voters.length - 1} would`,
-        'an odd number is better: add a witness, or take one away',
+        `${voters.length} voters tolerate the loss of only ${voters.length - quorum.needed}, the same as ${voters.length - 1} voters`,
+        'an odd number is better: add a witness, or remove one',
       ),
     );
   if (voters.length === 2 && voters.some((voter) => voter.kind === 'witness'))

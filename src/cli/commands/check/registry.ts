@@ -20,7 +20,7 @@ export function registryFindings({ registry, registered }: ClusterPoll): readonl
         'problem',
         null,
         'registry',
-        `pgkeeper.node_info has is_master at ${marked.join(', ') || 'no node'}, but the master of epoch ${registry.epoch} is ${master ?? 'nobody'}: functions and views that read it are misled`,
+        `pgkeeper.node_info has is_master at ${marked.join(', ') || 'no node'}, but the master of epoch ${registry.epoch} is ${master ?? 'nobody'}: functions and views that read it give wrong results`,
         `on the master: ${edit} UPDATE pgkeeper.node_info SET is_master = false WHERE is_master AND name <> ${quoted}; UPDATE pgkeeper.node_info SET is_master = true WHERE name = ${quoted};`,
       ),
     );
@@ -52,11 +52,11 @@ export function registryFindings({ registry, registered }: ClusterPoll): readonl
         'problem',
         null,
         'registry',
-        `the workers go by the copy of node_info in cluster_state, and the two differ: ${parts.join('; ')}`,
+        `the workers use the copy of node_info in cluster_state, and the two differ: ${parts.join('; ')}`,
         'on the master, once the rows of pgkeeper.node_info are right: UPDATE pgkeeper.cluster_state SET nodes = pgkeeper.registry_json();',
       ),
     );
   return found.length > 0
     ? found
-    : [about('ok', null, 'registry', 'pgkeeper.node_info says what the workers go by')];
+    : [about('ok', null, 'registry', 'pgkeeper.node_info matches the cluster state')];
 }

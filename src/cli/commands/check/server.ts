@@ -81,7 +81,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
         'problem',
         facts,
         'hot_standby',
-        'hot_standby is off: a standby could not be asked',
+        'hot_standby is off: the workers could not query this server as a standby',
         `ALTER SYSTEM SET hot_standby = on; ${restart}`,
       ),
     );
@@ -92,7 +92,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
         'problem',
         facts,
         'wal_level',
-        `wal_level is ${level}: nobody could stream from it`,
+        `wal_level is ${level}: no standby could stream from it`,
         `ALTER SYSTEM SET wal_level = replica; ${restart}`,
       ),
     );
@@ -112,7 +112,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
         'problem',
         facts,
         'full_page_writes',
-        'full_page_writes is off: pg_rewind refuses',
+        'full_page_writes is off: pg_rewind refuses to run',
         'ALTER SYSTEM SET full_page_writes = on; SELECT pg_reload_conf();',
       ),
     );
@@ -200,13 +200,7 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
     found.push(finding('problem', facts, 'objects', verdict.reason, verdict.mend));
   else if (verdict.kind === 'differs')
     found.push(
-      finding(
-        'warning',
-        facts,
-        'objects',
-        `${verdict.reason}; the cluster is kept all the same`,
-        verdict.mend,
-      ),
+      finding('warning', facts, 'objects', `${verdict.reason}; automatic failover still works`, verdict.mend),
     );
   else found.push(finding('ok', facts, 'objects', `objects of version ${verdict.version}`));
   if (!facts.dblink)
@@ -215,7 +209,7 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
         'problem',
         facts,
         'dblink',
-        'the extension dblink is not there: nodes cannot be asked what they see',
+        'the extension dblink is not installed: the workers cannot ask a node whether it reaches the master',
         'on the master: CREATE EXTENSION dblink; (package postgresql-contrib)',
       ),
     );
@@ -245,7 +239,7 @@ function overrideFindings(facts: ServerFacts): readonly Finding[] {
         'problem',
         facts,
         'allow_alter_system',
-        'allow_alter_system is off: the worker can set nothing',
+        'allow_alter_system is off: the worker cannot change any setting',
         'in postgresql.conf: allow_alter_system = on; then SELECT pg_reload_conf();',
       ),
     );

@@ -41,7 +41,7 @@ function strandedFindings(server: ServerFacts): readonly Finding[] {
         'warning',
         server.name,
         'slots',
-        `the logical slot "${name}" of this standby is in use by nobody, and keeps all WAL since it was last used`,
+        `the logical slot "${name}" of this standby is unused, and keeps all WAL since it was last used`,
         `if it is left over from when this node was master: SELECT pg_drop_replication_slot('${name.replaceAll("'", "''")}');`,
       ),
     );
@@ -106,7 +106,7 @@ function lostFindings(server: ServerFacts, others: readonly string[]): readonly 
         server.name,
         'slots',
         `the slot of ${node} is lost here: ${node} was away for more WAL than max_slot_wal_keep_size (${settingOf(server, 'max_slot_wal_keep_size')})`,
-        `the worker makes it anew; ${node} may need a fresh copy, which its worker makes. To bear longer absences raise max_slot_wal_keep_size`,
+        `the worker recreates it; ${node} may need a fresh copy, which its worker makes. To allow longer outages, raise max_slot_wal_keep_size`,
       ),
     );
 }

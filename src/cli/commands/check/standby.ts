@@ -32,7 +32,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
         facts,
         'replay',
         'replay is paused: an election has to resume it, and to wait until all WAL is replayed',
-        'SELECT pg_wal_replay_resume(); but where a limit such as max_connections is lower here than on the master raise that and restart: PostgreSQL would shut down',
+        'SELECT pg_wal_replay_resume(); but if a limit such as max_connections is lower here than on the master, raise it and restart instead, or PostgreSQL shuts down',
       ),
     );
   const delay = settingOf(facts, 'recovery_min_apply_delay');
@@ -43,7 +43,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
         'problem',
         facts,
         'recovery_min_apply_delay',
-        `recovery_min_apply_delay is ${delay}: when the master fails, this node follows the next one only after that time, and commits may wait for it so long`,
+        `recovery_min_apply_delay is ${delay}: when the master fails, this node follows the next one only after that time, and commits may wait just as long`,
         `${endApplyDelay} or do not register this standby as a node`,
       ),
     );

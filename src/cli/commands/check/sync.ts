@@ -18,8 +18,8 @@ export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'sync',
-        'synchronous replication is wished but degraded: a master lost now cannot be replaced without losing commits',
-        'bring a standby that synchronous_standby_names names back',
+        'synchronous replication is configured but degraded: a master lost now cannot be replaced without losing commits',
+        'bring back a standby that is listed in synchronous_standby_names',
       ),
     ];
   const tooFew = tooFewSync(registry);
@@ -30,8 +30,8 @@ export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
       'warning',
       null,
       'sync',
-      'synchronous replication is off: whatever a dead master had not yet sent is lost',
-      `unless you want it so, ${setNames(anyOfAll(registry))}`,
+      'synchronous replication is off: a failover loses the commits that the master had not yet sent',
+      `unless that is intended, ${setNames(anyOfAll(registry))}`,
     ),
   ];
 }

@@ -33,7 +33,7 @@ function likeAddressFindings(node: Voter, nodes: readonly Voter[]): readonly Fin
       'problem',
       node.name,
       'conninfo',
-      `it has the host and port of ${first.name}: a standby that streams from the one passes for one of the other`,
+      `it has the host and port of ${first.name}: the workers cannot tell which of the two a standby streams from`,
       'give it a host of its own in pgkeeper.node_info; hostaddr alone does not show on a standby',
     ),
   ];
@@ -47,7 +47,7 @@ function likeNameFindings(name: string, names: readonly string[]): readonly Find
       'problem',
       name,
       'node_name',
-      `its first ${shownNameLength} characters are those of ${first}: their workers pass for each other, and without synchronous replication neither may replace the other`,
+      `its first ${shownNameLength} characters are those of ${first}: their workers cannot be told apart, and without synchronous replication neither may replace the other`,
       'remove this node and add it under a name that begins differently, or switch synchronous replication on',
     ),
   ];
@@ -61,7 +61,7 @@ function trackingFindings(facts: ServerFacts): readonly Finding[] {
       'warning',
       facts,
       topic,
-      `${topic} is off: nobody sees when the master's worker last spoke here, so without synchronous replication a failover may take T + lease_ttl, also after a crash`,
+      `${topic} is off: the last contact of the master's worker is not visible here, so without synchronous replication a failover may take T + lease_ttl, also after a crash`,
       `ALTER SYSTEM SET ${topic} = on; SELECT pg_reload_conf();`,
     ),
   ];

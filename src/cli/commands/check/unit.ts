@@ -91,7 +91,7 @@ export function judgeUnit(node: string, dataDirectory: string, unit: ServerUnit)
       'warning',
       node,
       'unit',
-      `${unit.name} does not run pgkeeper fence-after-boot: as a master whose host lost power this server would be writable at boot until its worker runs, beside whoever took its place`,
+      `${unit.name} does not run pgkeeper fence-after-boot: after a power loss as master, this server would be writable at boot until its worker runs, even if another node was promoted`,
       isDebians(unit) ? copyAgain(folder) : writeLine(folder, dataDirectory),
     );
   const failure = /\bcode=exited ; status=([1-9]\d*)/.exec(line)?.[1];

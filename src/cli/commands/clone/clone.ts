@@ -41,7 +41,7 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
     const outcome = await copy(source, target, { ...plan, name, binDirectory }, display);
     // Report the old data now, because starting the server may still fail.
     const old = keepOrRemove(outcome.old, options.removeOld === true);
-    if (old !== null) say(`what was there before is in ${old}; remove it when you do not need it any more`);
+    if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
     const registered = options.register
       ? await registerClone({ source, target, name, binDirectory, options, slot: plan.slot })
       : null;
@@ -89,7 +89,7 @@ async function copy(
         ? error.message
         : String(error);
     throw new CommandFailure(exitCodes.failed, `the copy failed: ${what}`, [
-      'What was copied so far is removed; begin again with the same command.',
+      'The partial copy was removed. Run the same command again.',
     ]);
   } finally {
     display.end();

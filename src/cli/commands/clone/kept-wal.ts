@@ -53,8 +53,8 @@ export class KeptWal {
       throw refused(
         `${host}:${port} cannot keep the WAL that the new standby will need: ${failureText(classifyFailure(error))}`,
         [
-          'A slot is taken there for the time of the copy, besides the one of pg_basebackup (max_replication_slots).',
-          'With --no-slot none is; the standby then needs what wal_keep_size or an archive keeps.',
+          'The copy needs a temporary slot there, besides that of pg_basebackup (max_replication_slots).',
+          'With --no-slot it needs none; the standby then depends on wal_keep_size or an archive.',
         ],
       );
     }
@@ -83,9 +83,7 @@ export class KeptWal {
   #tell(error: unknown): void {
     if (this.#ended || this.#isTold) return;
     this.#isTold = true;
-    say(
-      `nobody keeps the WAL for the new standby at the moment: ${failureText(classifyFailure(error))}; trying again`,
-    );
+    say(`could not retain the WAL for the new standby: ${failureText(classifyFailure(error))}; trying again`);
   }
 
   #tend(): Promise<void> {

@@ -45,7 +45,7 @@ export function refuseLowLimits(limits: readonly Limit[], copy: CopyConfiguratio
   });
   if (low.length === 0) return;
   throw refused(
-    `a standby does not start with less than its master has: ${low.map(({ name, value, own }) => `${name} is ${own} here and ${value} there`).join(', ')}`,
+    `a standby does not start with lower limits than its master: ${low.map(({ name, value, own }) => `${name} is ${own} here and ${value} there`).join(', ')}`,
     [`Add ${low.map(({ name, value }) => `--set ${name}=${value}`).join(' ')}`],
   );
 }

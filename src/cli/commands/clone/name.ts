@@ -29,7 +29,7 @@ export async function falseNameProblem(standby: pg.Client, name: string): Promis
   return refused(
     `${name} ${what}, and there is no master now: a copy of a standby may lack what ${name} had`,
     [
-      'Make a node master first: pgkeeper failover says beforehand what could be lost. Then clone again.',
+      'Promote a node first: pgkeeper failover shows beforehand what could be lost. Then clone again.',
       'Or give the copy a name that is not in use, with --name.',
     ],
   );
@@ -64,7 +64,7 @@ export async function takenNameProblem(
   if (isSamePort && (await leadsHere(place.host)) !== false) return null;
   return refused(`${name} is a node at ${place.host}:${place.port}, and this copy would be elsewhere`, [
     'Give the copy a name that is not in use, with --name, and remove the old node later: pgkeeper del-node.',
-    `If that address does lead here, say so: --conninfo '${withKeywords(registered, { password: null })}'`,
+    `If that is an address of this host, add --conninfo '${withKeywords(registered, { password: null })}'`,
   ]);
 }
 

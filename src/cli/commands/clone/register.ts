@@ -71,7 +71,7 @@ export async function findRegistrationTrouble(
     found.add(
       new CommandFailure(
         exitCodes.refused,
-        `by the slot "${options.slot}" the new node would stream from a standby, and only one that streams from the master is registered`,
+        `with the slot "${options.slot}" the new node would stream from a standby, and only a node that streams from the master can be registered`,
         ['Copy the master, or leave out --slot.'],
       ),
     );
@@ -90,9 +90,11 @@ function otherConninfo(name: string): CommandFailure {
 }
 
 function unknownAddress(): CommandFailure {
-  return new CommandFailure(exitCodes.usage, 'how the other nodes reach this one cannot be told', [
-    'Give it with --conninfo, or register it with pgkeeper add-node on the master.',
-  ]);
+  return new CommandFailure(
+    exitCodes.usage,
+    'cannot determine the address at which the other nodes reach this one',
+    ['Give it with --conninfo, or register it with pgkeeper add-node on the master.'],
+  );
 }
 
 /** A standby that is still replaying after this time is left running. */
@@ -130,7 +132,7 @@ function registeredAs(name: string, waited: Waited, timeout: string): Registered
     registered: true,
     voting: false,
     sentence: isLate
-      ? `${name} is registered, but has no vote after ${timeout}; pgkeeper status says more`
+      ? `${name} is registered, but has no vote after ${timeout}; see pgkeeper status`
       : `${name} is registered; it has a vote once a worker runs beside the master`,
     exitCode: isLate ? exitCodes.timeout : exitCodes.done,
   };
@@ -207,9 +209,7 @@ async function registryOf(client: pg.Client, name: string): Promise<RegistryPoll
     throw new CommandFailure(
       exitCodes.refused,
       'the source has no registry with a master in it that this role may read',
-      [
-        'pgkeeper migrate and pgkeeper add-node on the master come first. Without --register it is copied all the same.',
-      ],
+      ['Run pgkeeper migrate and pgkeeper add-node on the master first, or clone without --register.'],
     );
   return { masterConninfo: row.conninfo, own: rows.find((one) => one.name === name)?.conninfo ?? null };
 }

@@ -200,9 +200,10 @@ async function identify(conninfo: string, user: string): Promise<string> {
     );
   } catch (error) {
     const { host, port } = targetOf(conninfo);
-    throw refused(`${host}:${port} lets "${user}" not copy it: ${failureText(classifyFailure(error))}`, [
-      `pg_hba.conf there needs a line like: host replication ${user} THIS_HOST/32 md5`,
-    ]);
+    throw refused(
+      `${host}:${port} refuses a replication connection as "${user}": ${failureText(classifyFailure(error))}`,
+      [`pg_hba.conf there needs a line like: host replication ${user} THIS_HOST/32 md5`],
+    );
   }
 }
 

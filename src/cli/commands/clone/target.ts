@@ -37,7 +37,8 @@ const debianFolder = '/etc/postgresql';
 
 export function cloneTarget(given: string): CloneTarget {
   const { dataDirectory, configFile } = placesOf(resolve(given));
-  if (finishSwap(dataDirectory)) say(`${dataDirectory}: an earlier copy was whole and took its place`);
+  if (finishSwap(dataDirectory))
+    say(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
   const isEmpty = contentsOf(dataDirectory).length === 0;
   const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? readDataDirectory(dataDirectory) : '';
   const outside = configFile === null ? [] : readConfigurationFile(configFile).entries;
@@ -100,14 +101,14 @@ export async function claimTarget(
     );
   if (!(await claimDataDirectory(dataDirectory)))
     found.add(
-      refused(`a worker, or another pgkeeper clone or rejoin, is at work on ${dataDirectory}`, [
+      refused(`a worker, or another pgkeeper clone or rejoin, is running on ${dataDirectory}`, [
         'Stop the worker first (systemctl stop pgkeeper).',
       ]),
     );
   const notes: string[] = [];
   if (existsSync(copyFolderOf(dataDirectory)))
     notes.push(
-      `an earlier copy was broken off; what there is of it (${copyFolderOf(dataDirectory)}) is removed`,
+      `an earlier copy was interrupted; what is left of it (${copyFolderOf(dataDirectory)}) is removed`,
     );
   const unfinished = isThere ? readUnfinished(dataDirectory) : null;
   if (unfinished !== null)
@@ -123,7 +124,7 @@ function refuseOldData(dataDirectory: string, permission: Permission, found: Ref
   if (!existsSync(join(dataDirectory, 'PG_VERSION')))
     return found.add(
       refused(
-        `${dataDirectory} is not empty, and is no data directory of PostgreSQL (no PG_VERSION in it): it is not replaced, with --force neither`,
+        `${dataDirectory} is not empty, and is not a PostgreSQL data directory (no PG_VERSION in it): it is not replaced, even with --force`,
         ['Give another directory with -D; or, if nothing in this one is needed, empty it yourself.'],
       ),
     );

@@ -94,7 +94,7 @@ export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Pas
   if (past !== null) return past;
   throw new CommandFailure(
     exitCodes.timeout,
-    `its server was started and is not ready: ${last}. Asked at ${describeTarget(conninfo)}, without any progress for ${formatDuration(patience.timeoutMs)}`,
+    `the local server was started but is not ready: ${last}. Asked at ${describeTarget(conninfo)}, without any progress for ${formatDuration(patience.timeoutMs)}`,
   );
 }
 
@@ -137,5 +137,5 @@ export async function streamsUnder(source: string, name: string, boundMs: number
  */
 export function nextStep(name: string, registry: Registry | null): string {
   if (registry === null || registry.nodes.some((node) => node.name === name)) return 'start its worker now';
-  return `${name} is no node of this cluster any more. To add it, on the master: pgkeeper add-node ${name} CONNINFO. Then start its worker`;
+  return `${name} is no longer a node of this cluster. To add it, on the master: pgkeeper add-node ${name} CONNINFO. Then start its worker`;
 }

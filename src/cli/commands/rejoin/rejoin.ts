@@ -92,7 +92,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
     });
   if (!streams)
     throw new CommandFailure(exitCodes.timeout, `it runs, but does not stream from ${host}:${port} yet`, [
-      'Its own log says why. If a WAL segment has been removed: the same command with --copy.',
+      'Its server log says why. If a WAL segment has been removed: the same command with --copy.',
     ]);
   say(`it streams from ${host}:${port}; ${nextStep(settings.nodeName, theirs.observation.registry)}`);
   return exitCodes.done;
@@ -122,7 +122,7 @@ async function streamingFrom(
 function nothingToDo(node: string, source: string, options: RejoinOptions): ExitCode {
   const { host, port } = targetOf(source);
   const detail = `streams from the master, ${host}:${port}, already: nothing to do`;
-  say(`${node} ${detail}; --copy would make it afresh`);
+  say(`${node} ${detail}; --copy would replace it with a fresh copy`);
   if (options.json === true)
     printJson({ node, master: `${host}:${port}`, detail, lost: null, streams: true, tookMs: 0 });
   return exitCodes.done;
@@ -142,12 +142,12 @@ async function tellMaster(
   try {
     await withSession(source, ({ client }) => tell(client, node, events));
   } catch (error) {
-    say(`not told in pgkeeper.events: ${messageOf(error)}`);
+    say(`could not record this in pgkeeper.events: ${messageOf(error)}`);
   }
 }
 
 function lostSentence({ from, to, commits, folder, why }: LostWal): string {
-  const what = `only this server had what is from ${from} to ${to} (${commits ?? 'an unknown number of'} commits)`;
+  const what = `only this server had the changes from ${from} to ${to} (${commits ?? 'an unknown number of'} commits)`;
   return folder === null ? `${what}; its WAL is not kept: ${why}` : `${what}; its WAL is kept in ${folder}`;
 }
 
@@ -161,7 +161,7 @@ async function refuseWritable(settings: Settings, dataDirectory: string): Promis
   if (own?.observation.inRecovery === true) return;
   throw refused(
     own === null
-      ? `a server runs in ${dataDirectory} and cannot be asked what it is`
+      ? `a server runs in ${dataDirectory} but does not answer, so it may be the master`
       : `the server in ${dataDirectory} takes writes`,
     ['If another node is the master for certain, stop this one first: pg_ctl stop -m fast'],
   );
@@ -185,13 +185,13 @@ function refuseForeign(dataDirectory: string, { observation, major }: Past): voi
     throw refused('the source is a standby itself', ['Give the master with --from.']);
   const own = readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8').trim();
   if (own !== String(major))
-    throw refused(`the source runs PostgreSQL ${major}, the data here are of ${own}`);
+    throw refused(`the source runs PostgreSQL ${major}, but the local data directory is of version ${own}`);
   if (!existsSync(join(dataDirectory, 'global', 'pg_control'))) return;
   const { systemIdentifier } = readControlFile(dataDirectory);
   if (systemIdentifier !== observation.systemIdentifier)
     throw refused(
       `another cluster: the data here have system identifier ${systemIdentifier}, the source ${observation.systemIdentifier}`,
-      ['To replace them all the same: pgkeeper clone --force'],
+      ['To replace the local data anyway: pgkeeper clone --force'],
     );
 }
 
@@ -219,7 +219,7 @@ async function bringBack(
   const epoch = theirs.observation.registry?.epoch ?? 0;
   if (ballotOf(present) > epoch)
     throw refused(
-      `this node was counted in an election for epoch ${ballotOf(present)}, and that server is master of epoch ${epoch}`,
+      `this node took part in an election for epoch ${ballotOf(present)}, and that server is master of epoch ${epoch}`,
       ['Start its worker instead: it waits for the outcome.'],
     );
   control.forbidWritableStart();
@@ -251,7 +251,7 @@ async function bringBack(
   } catch (error) {
     const exitCode = error instanceof CommandFailure ? error.exitCode : exitCodes.failed;
     throw new CommandFailure(exitCode, `not brought back: ${messageOf(error)}`, [
-      'The server can only start as a standby. Mend what is named, then the same command again, or start its worker.',
+      'The server can only start as a standby. Fix the cause and run the same command again, or start its worker.',
     ]);
   }
 }
