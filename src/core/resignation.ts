@@ -57,7 +57,7 @@ function isPlainStandby(k: Keeper): boolean | null {
 
 /**
  * Whether other nodes may wait for this node's lease. They go by the cluster state they know, or by the
- * ballot of an unrecorded promotion. Other nodes do not resign, so a quiet cluster has no such locks.
+ * ballot of an unrecorded promotion. If none may wait, it does not resign: a quiet cluster has no such locks.
  */
 function mayBeWaitedFor({ role, registry, settings, links }: Keeper): boolean {
   if (registry?.master === settings.name || (role.kind === 'down' && role.wasMaster)) return true;

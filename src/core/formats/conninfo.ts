@@ -231,10 +231,7 @@ export function maskConninfo(text: string): string {
   return text.replace(uriPassword, '$1***@').replace(secretValue, '$1$2***');
 }
 
-/**
- * The message of a parse problem with advice. The word at fault is hidden where it may be part of a password
- * that was not quoted.
- */
+/** Adds advice to a parse error. The offending word is hidden if it may be part of an unquoted password. */
 export function conninfoProblem(conninfo: string, message: string): string {
   const isGrammar = /^(missing|extra|unterminated|invalid connection option)/.test(message);
   if (!isGrammar) return message;

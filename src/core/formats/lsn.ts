@@ -5,9 +5,9 @@ declare const lsnBrand: unique symbol;
 /** A position in the write-ahead log. Compare with < and >; the difference of two is bytes. */
 export type Lsn = bigint & { readonly [lsnBrand]: true };
 
-/** Reads 'X/Y'. Throws a RangeError on anything else: positions come from PostgreSQL, never from people. */
 export const noLsn = 0n as Lsn;
 
+/** Reads 'X/Y'. Throws a RangeError on anything else: positions come from PostgreSQL, never from users. */
 export function parseLsn(text: string): Lsn {
   const match = /^([0-9A-Fa-f]{1,8})\/([0-9A-Fa-f]{1,8})$/.exec(text);
   if (match === null) throw new RangeError(`not a WAL position: ${text}`);

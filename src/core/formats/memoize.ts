@@ -1,6 +1,6 @@
 /**
- * What a pure function said of the last few hundred texts. A worker meets the same few conninfos and names again and
- * again, many times in every step.
+ * Caches a pure function's results for the last few hundred strings. A worker parses the same few conninfos
+ * and names many times in every step.
  */
 
 const most = 500;

@@ -1,16 +1,17 @@
 /**
- * The replication slot that the keeper keeps for a node on every other node. Its name follows from the node's, so that each server
- * has it under the same one: a standby that is pointed elsewhere goes on by it.
+ * The replication slot that pgkeeper maintains for each node on every other node. Its name is derived from
+ * the node's name and is the same on every server, so a re-pointed standby keeps its primary_slot_name.
  */
 
-/** Every slot whose name begins so is the keeper's. */
+/** pgkeeper manages every slot with this prefix. */
 export const slotPrefix = 'pgkeeper_node_';
 /** PostgreSQL's own limit, in bytes. */
 const longestName = 63;
 
 /**
- * The name of a node's slot. A slot's name has lower case letters, digits and underscores only; a node's may have any printable ASCII.
- * Where others stand in it, or it is too long, a hash keeps two nodes apart. Case does not: no two nodes differ in case only.
+ * The name of a node's slot. Slot names allow only lower-case letters, digits and underscores, while node
+ * names allow any printable ASCII. If a character is replaced or the name is too long, a hash keeps it
+ * unique. Case needs no hash, because no two node names differ only in case.
  */
 export function slotNameOf(node: string): string {
   const plain = node.toLowerCase();

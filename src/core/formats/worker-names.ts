@@ -1,12 +1,12 @@
-/** Whose session is that? application_name has room for 63 bytes, and the name of a node comes last. */
+/** Node names in a worker's application_name. It has room for 63 bytes, and the node name comes last. */
 
-/** Stands for the end of a name that application_name had no room for. */
+/** Replaces the end of a node name that does not fit. */
 export const cutMark = '...';
 
-/** What is left of a name behind the longest beginning, 'pgk standby:suspecting '. Names are ASCII. */
+/** The room for a name after the longest prefix, 'pgk standby:suspecting '. Names are ASCII. */
 export const shownNameLength = 40;
 
-/** A name that was cut may be that of any node which begins so. */
+/** A truncated name matches every node whose name begins with it. */
 export function mayBeOf(shown: string, node: string): boolean {
   return shown === node || (shown.endsWith(cutMark) && node.startsWith(shown.slice(0, -cutMark.length)));
 }

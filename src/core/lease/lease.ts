@@ -1,6 +1,6 @@
 /**
- * Votes and the lease. A vote is an advisory lock in a session; it is good, by this worker's own monotonic clock,
- * until its last answered renewal was sent + lease_ttl - margin. The lease is a majority of good votes.
+ * Votes and the lease. A vote is an advisory lock in a session. It is valid for lease_ttl - margin after its
+ * last answered renewal was sent, by this worker's monotonic clock. The lease is a majority of valid votes.
  */
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links/links.js';
 import { noticePollMs, runsOutAt } from '../links/renewal.js';
@@ -9,24 +9,27 @@ import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
 import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
 
-/** floor(V/2)+1; with two nodes alone and quorum = auto: 1, which keeps no guarantee. */
+/** floor(V/2)+1. With only two nodes and quorum = auto it is 1, which gives up the guarantees. */
 export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
   if (quorum === 'auto' && voters.length === 2 && voters.every((voter) => voter.kind === 'node')) return 1;
   return Math.floor(voters.length / 2) + 1;
 }
 
-/** The voters are those that an operator's word goes on with. */
+/** Whether the voters are the reduced set of a forced failover. */
 export function isForced(k: Keeper): boolean {
   return k.forced !== null && k.registry === k.forced.forced;
 }
 
 export function neededVotes(k: Keeper): number {
-  // Of voters that were given up two may be left: each of them may have been lent the word.
+  // Always a strict majority here. If two voters are left, both may have received a failover request.
   if (isForced(k)) return majorityOf(votersOf(k), 'strict');
   return k.registry === null ? 1 : neededOf(k.registry, k.settings.quorum);
 }
 
-/** Two voters beside a node or witness that is to be replaced, or does not vote yet, are no pair: no while without guarantees. */
+/**
+ * The two-node exception does not apply while a third node or a witness is registered but not voting. Adding
+ * or replacing a voter therefore never suspends the guarantees.
+ */
 export function neededOf({ voters, nodes }: Registry, quorum: 'auto' | 'strict'): number {
   const isPair = nodes.length <= 2 && nodes.every(({ kind }) => kind === 'node');
   return majorityOf(voters, isPair ? quorum : 'strict');
@@ -40,7 +43,9 @@ export function isVoteGood(k: Keeper, link: Link): boolean {
   return goodUntil(k, link) > k.now;
 }
 
-/** Not looked at since its vote is held: until then others could change it. */
+/**
+ * The voter has not been polled since its vote was granted. Other workers could change it until the grant.
+ */
 export function isNewlyHeld(link: Link): boolean {
   return link.vote !== null && !seenSince(link, link.vote.grantedAt);
 }
@@ -57,7 +62,7 @@ export function heldLinks(k: Keeper): readonly Link[] {
   return heldVoters(k).flatMap(({ name }) => linkOf(k, name) ?? []);
 }
 
-/** Until when a majority of votes is good: the needed-th best expiry. */
+/** When the lease expires: the n-th latest expiry among the votes, where n is a majority. */
 export function leaseUntil(k: Keeper): number {
   const best: number[] = [];
   for (const voter of votersOf(k)) {
@@ -76,8 +81,8 @@ export function hasLease(k: Keeper): boolean {
 }
 
 /**
- * This machine slept, for how long its monotonic clock does not tell. No vote is good any more, and an answer that was on its way
- * makes none good again: what it answers was sent before.
+ * Invalidates every vote after the host was suspended, since the monotonic clock does not show for how long.
+ * An answer that is still in flight renews nothing, because its command was sent before the suspension.
  */
 export function lapseVotes(k: Keeper): void {
   for (const link of k.links.values()) {
@@ -108,7 +113,7 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
   for (const voter of voters) {
     const link = linkOf(k, voter.name);
     if (link === undefined || link.session !== 'open' || link.vote !== null) continue;
-    // Who answers in the place of a witness is known only by a look on this very session.
+    // Only a poll on this very session shows that the server is the registered witness.
     if (voter.kind === 'witness' && !Number.isFinite(link.obsAt)) {
       observe(k, turn, link, 0);
       continue;
@@ -119,12 +124,13 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
 }
 
 /**
- * A server forgets its locks when it restarts, so while it is younger than lease_ttl an earlier holder may still count
- * on it: nobody takes its vote. Exceptions that cannot hurt: the own server, when the session that held its vote ended
- * with that restart; and a cluster of which the own server is the only voter.
+ * A restarted server has forgotten its locks, and an earlier holder may trust its vote for up to lease_ttl.
+ * So nobody takes the vote of a server that is younger than that. Two exceptions are harmless, both for the
+ * local server: this worker held the vote until the restart, or the server is the only voter.
  */
 function isTooYoung(k: Keeper, link: Link, shownAgeMs: number): boolean {
-  // Shown by that server's wall clock, which may have been set back; a session is never older than its server.
+  // The age comes from the server's wall clock, which may have been set back. A server is at least as old as
+  // a session on it.
   const birthAgeMs = Math.max(shownAgeMs, link.session === 'open' ? k.now - link.openedAt : 0);
   if (birthAgeMs >= k.settings.leaseTtlMs) return false;
   if (link.voter !== k.settings.name) return true;
@@ -132,7 +138,7 @@ function isTooYoung(k: Keeper, link: Link, shownAgeMs: number): boolean {
   return !soleVoter && k.now - link.lastHeldAt >= k.settings.leaseTtlMs;
 }
 
-/** How long the own server is still too young to vote, ms; 0 = old enough, or not known. */
+/** How much longer the local server is too young to vote, in ms; 0 = old enough, or not known. */
 export function ownYouthMs(k: Keeper): number {
   const link = linkOf(k, k.settings.name);
   if (link?.obs === undefined || link.obs === null || link.session !== 'open') return 0;
@@ -141,21 +147,23 @@ export function ownYouthMs(k: Keeper): number {
 }
 
 /**
- * Its worker has said so on a majority of the voters, whose votes are held here (resignation.ts). A free vote says nothing: a session that ended
- * on the voter's side alone (a firewall's reset) leaves its holder believing until ttl.
+ * Whether that node's resignation is on a majority of voters whose votes this worker holds (resignation.ts).
+ * A free vote proves nothing: if a firewall resets the session on the voter's side only, the holder trusts
+ * the vote until lease_ttl has passed.
  */
 export function hasResigned(k: Keeper, name: string): boolean {
   return resignationsOf(k, name) >= neededVotes(k);
 }
 
-/** On how many of the voters whose votes are held here. */
+/** Counts that node's resignations on the voters whose votes this worker holds. */
 export function resignationsOf(k: Keeper, name: string): number {
   return heldLinks(k).filter(({ vote }) => vote?.resigned.includes(name) === true).length;
 }
 
 /**
- * With a majority in hand: when that node has no lease any more; null = whoever it may be. It was renewed for the last time before these votes
- * were granted, or before a notice to it. Its lease_ttl may be longer than the one here, as while people change it; T is longer than any.
+ * When the lease of `name` has certainly ended; a null name means any node's lease. Requires a majority of
+ * votes. That lease was last renewed before these votes were granted, or before a notice to its holder. The
+ * wait is T, which exceeds every lease_ttl: the holder's may be longer than ours while operators change it.
  */
 export function leaseOverAt(k: Keeper, name: string | null): number {
   const held = heldLinks(k);
@@ -163,13 +171,14 @@ export function leaseOverAt(k: Keeper, name: string | null): number {
     const byVote = (link.vote?.grantedAt ?? k.now) + failoverTimeMs(k.settings);
     return name === null ? byVote : Math.min(byVote, noticeEndsAt(k, link, name));
   });
-  // A rival may have gone by other voters, and those that an operator's word goes on with are no majority of any lease: it may rest on each one.
+  // Wait for every held vote in two cases, because the lease may rest on any one of them. A rival may have
+  // used another set of voters. And the voters of a forced failover are not a majority of the original ones.
   const isMajorityEnough = !isForced(k) && held.some(({ notice }) => notice?.to === name);
   const needed = Math.max(neededVotes(k), isMajorityEnough ? 0 : held.length);
   return ends.sort((a, b) => a - b)[needed - 1] ?? Number.POSITIVE_INFINITY;
 }
 
-/** Takes in the answer to a try. */
+/** Handles the answer to try-vote. */
 export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
   if (arrived.answer.kind !== 'vote') return;
   const link = linkOf(k, arrived.voter);
@@ -193,8 +202,8 @@ export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
 }
 
 /**
- * Does the majority hold without that voter's vote? Where renewals go unanswered the vote is good until it runs out, and
- * that may be soon: it is not counted.
+ * Whether a majority remains without that voter's vote. Votes with an overdue renewal do not count, because
+ * they may expire soon.
  */
 export function canSpare(k: Keeper, voter: Voter): boolean {
   const stay = heldVoters(k).filter(({ name }) => {
@@ -205,8 +214,8 @@ export function canSpare(k: Keeper, voter: Voter): boolean {
 }
 
 /**
- * Gives back the vote of a node that is to be rewound or copied, one at a time: its worker takes it first, so that no
- * server leaves while a majority counts on it.
+ * Releases the vote of one node that needs a rewind or a copy. That node's worker must take the vote first,
+ * so no server leaves while a majority depends on it.
  */
 export function letLeave(k: Keeper, turn: Turn, leaves: (voter: Voter) => boolean): void {
   for (const voter of everybody(k.registry).values()) {
@@ -217,7 +226,7 @@ export function letLeave(k: Keeper, turn: Turn, leaves: (voter: Voter) => boolea
   }
 }
 
-/** Gives every vote back: by a statement, where the session is idle or as soon as it is. */
+/** Releases every vote with a statement, as soon as its session is idle. */
 export function releaseVotes(k: Keeper, turn: Turn): void {
   for (const link of k.links.values()) releaseVote(k, turn, link);
 }
@@ -227,18 +236,20 @@ export function releaseVote(k: Keeper, turn: Turn, link: Link): void {
   if (link.vote === null && !trying) return;
   link.vote = null;
   link.lastHeldAt = Number.NEGATIVE_INFINITY;
-  // An answer to a try could still be a vote.
+  // The pending try-vote could still be granted, so end the session.
   if (trying) endSession(k, turn, link);
   else link.releasing = !sendRelease(k, turn, link);
 }
 
-/** Votes that were given up while something ran on their session. */
+/** Releases the votes that were given up while their session was busy. */
 export function finishReleases(k: Keeper, turn: Turn): void {
   for (const link of k.links.values())
     if (link.releasing) link.releasing = link.session === 'open' && !sendRelease(k, turn, link);
 }
 
-/** Resignation and notice, on the voters whose votes are not held here, and in every new session. */
+/**
+ * Keeps the resignation and the notice up to date on every session that holds no vote, including new ones.
+ */
 export function tellVoters(k: Keeper, turn: Turn): void {
   for (const link of k.links.values()) {
     if (link.vote !== null) continue;
@@ -247,7 +258,7 @@ export function tellVoters(k: Keeper, turn: Turn): void {
   }
 }
 
-/** Leaves that session without the vote, and with what this worker has to say there. */
+/** Frees that session's vote, and sets this worker's current resignation and notice on it. */
 export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
   const noticeTo = noticeWanted(k, link);
   if (!send(k, turn, link, { kind: 'release', resigns: k.resigns, noticeTo })) return false;
@@ -256,7 +267,10 @@ export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
   return true;
 }
 
-/** The row that ended sync may be on no majority: then the names of before are in force, and somebody may have been elected by them. */
+/**
+ * Whether sync is configured in the newest cluster state or on any held voter. The change that turned it off
+ * may not be on a majority. The old synchronous set then still applies, and may have elected another node.
+ */
 export function meetsSync(k: Keeper): boolean {
   const rows = heldVoters(k).map(({ name }) => linkOf(k, name)?.obs?.registry);
   return [k.registry, ...rows].some((row) => (row?.syncWished ?? 0) > 0);

@@ -6,20 +6,21 @@ import { type Observation, pollDeadlineMs } from '../model/types.js';
 import { heldLinks, isNewlyHeld, isVoteGood, neededVotes } from './lease.js';
 
 /**
- * A ballot above the present epoch: whoever fought for that epoch is in the majority that elected this master, with votes
- * and rows, so nothing can come of it any more.
+ * Whether the voter has a ballot above the current epoch. Lower ballots are harmless: their elections overlap
+ * the majority that elected this master, in votes and cluster state, and can no longer succeed.
  */
 export function isOutvoted(k: Keeper, obs: Observation): boolean {
   return obs.ballot > (k.registry?.epoch ?? 0);
 }
 
 /**
- * A voter that has such a ballot, by a look since its vote is held: before that nothing is changed there. Of several the one that was seen last:
- * looks that show one ballot to be left over say nothing of an election after them.
+ * A held voter with a higher ballot, seen in a poll after its vote was granted. The worker changes nothing on
+ * a voter before such a poll. Of several, returns the one seen last: polls that prove one ballot to be left
+ * over say nothing about a later election.
  */
 export function outvotedBy(k: Keeper): Link | undefined {
   let last: Link | undefined;
-  // In every turn of a master: what is hardly ever so is asked first.
+  // This runs in every step of a master, so test the rare condition first.
   for (const { name } of votersOf(k)) {
     const link = linkOf(k, name);
     if (link === undefined || !showsHigherBallot(k, link) || !isVoteGood(k, link)) continue;
@@ -33,8 +34,9 @@ function showsHigherBallot(k: Keeper, link: Link): boolean {
 }
 
 /**
- * Is that ballot left over from an election that came to nothing? Whoever was promoted had it on a majority before. So nobody was, if a
- * majority shows none such by looks since then, on the sessions that hold their votes. Null = not known yet.
+ * Whether that ballot is left over from a failed election. A promotion requires the ballot on a majority. So
+ * nobody was promoted if a majority shows no higher ballot in later polls, on the sessions that hold their
+ * votes. Null = not known yet.
  */
 export function isLeftOver(k: Keeper, turn: Turn, fought: Link): boolean | null {
   const since = fought.obsDoneAt;

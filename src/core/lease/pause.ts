@@ -1,7 +1,7 @@
 /**
- * A paused cluster: what a worker leaves undone. Nobody is promoted by the row (plan.ts); here is the other half, that a master is not
- * fenced. It may go on without its lease only because no election gets past a pause that is on a majority (decision (q)), and
- * a pause ends by the hand of a master that holds the lease.
+ * What a worker does not do in a paused cluster. model/plan.ts forbids promotions, and this file keeps the
+ * master from being fenced. The master may go on without its lease for two reasons. No election gets past a
+ * pause that is on a majority (decision (q)). And only a master that holds the lease ends a pause.
  */
 
 import { livingMaster, ownLink, votersOf } from '../links/links.js';
@@ -12,7 +12,9 @@ import { handoverIn, isPauseEstablished, pauseOf } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
 import { hasLease, heldVoters, neededVotes } from './lease.js';
 
-/** Once a turn: since when there is a pause, and whether an operator ended it here. */
+/**
+ * Runs once in each step. Tracks when the pause began, and whether an operator overruled it on this server.
+ */
 export function trackPause(k: Keeper, turn: Turn): void {
   const { registry } = k;
   if (registry === null || pauseOf(registry) === null) {
@@ -23,12 +25,12 @@ export function trackPause(k: Keeper, turn: Turn): void {
     return;
   }
   const { epoch, version } = registry;
-  // Whoever has a row that gives the place away may be promoted by it: the pause counts again from the first row after that one.
-  // So does one that this worker has not seen before: the worker before it may have died while it wrote the end.
+  // A cluster state that hands over allows a promotion, so the pause counts again only from the next one. A
+  // newly seen pause is in doubt too: the previous worker may have died while writing its end.
   if (handoverIn(registry) !== null || k.pausedAt?.epoch !== epoch) k.pausedAt = inDoubt(k, epoch);
   else if (isDoubtOver(k, k.pausedAt.doubtedAt)) k.pausedAt = { epoch, version, established: false };
   k.pausedAt.established = isPauseEstablished(k, neededVotes(k));
-  // Votes that are had again after a lapse are no lease before a claim has looked.
+  // Votes regained after a lapse count as a lease only when a claim has polled the voters.
   const leads = k.role.kind === 'master' && k.role.lapsedAt === null && hasLease(k);
   if (k.pausedAt.established && leads) k.pausedAt.ledAt = k.now;
   if (!k.saidPaused) {
@@ -40,17 +42,19 @@ export function trackPause(k: Keeper, turn: Turn): void {
     k.overruledIn = epoch;
     note(k, turn, 'pause-overruled');
   }
-  // That word has come to nothing: who gets the place later gets the pause with it.
+  // The operator's override had no effect. If this node becomes master later, the pause still applies.
   if (k.role.kind === 'standby' && obs?.overruled === false && livingMaster(k) !== undefined)
     k.overruledIn = null;
 }
 
-/** This node is the master of a paused cluster, by the row that it knows. */
+/** Whether the newest known cluster state is paused and names this node as master. */
 export function isPausedMaster({ registry, settings }: Keeper): boolean {
   return pauseOf(registry) !== null && registry?.master === settings.name;
 }
 
-/** This node is the master of a pause that every election meets: neither a lapse nor a crash changes that. */
+/**
+ * Whether this node is master under an established pause. Neither a lapsed lease nor a crash changes that.
+ */
 export function isLeftAlone(k: Keeper): boolean {
   return (
     k.pausedAt !== null && k.registry?.master === k.settings.name && isPauseEstablished(k, neededVotes(k))
@@ -58,8 +62,9 @@ export function isLeftAlone(k: Keeper): boolean {
 }
 
 /**
- * Its server may acknowledge without the lease. With k_r = 0 nothing would stop it beside a successor, and one may have been elected whenever it was
- * down: by an operator's word, or before that pause came. A session that has lasted since it led shows that it never was.
+ * Whether the local server may acknowledge commits without the lease. With k = 0 nothing would stop it beside
+ * a successor. One may have been elected while the server was down: by a failover request, or before the
+ * pause began. A session that has stayed open since this node last led proves that the server was not down.
  */
 export function mayGoOn(k: Keeper): boolean {
   if (!isLeftAlone(k)) return false;
@@ -67,7 +72,7 @@ export function mayGoOn(k: Keeper): boolean {
   return hasLasted || (k.registry?.syncNeeded ?? 0) > 0;
 }
 
-/** The lease is gone: true = this master goes on all the same. */
+/** Called when the lease is gone. Returns true if this master goes on anyway. */
 export function goesOnPaused(k: Keeper, turn: Turn, m: Master): boolean {
   if (!mayGoOn(k)) return false;
   if (m.lapsedAt === null) {
@@ -78,7 +83,10 @@ export function goesOnPaused(k: Keeper, turn: Turn, m: Master): boolean {
   return true;
 }
 
-/** By resume(), or by the operator whose word this master was elected by. */
+/**
+ * resume() asks for the end of the pause. So does the failover request that overruled it to elect this
+ * master.
+ */
 function isEndAskedFor({ registry, overruledIn }: Keeper): boolean {
   const overruled = registry !== null && overruledIn !== null && overruledIn < registry.epoch;
   return overruled || pauseOf(registry) === 'ending';
@@ -90,8 +98,9 @@ export function endPause(k: Keeper, turn: Turn): void {
 }
 
 /**
- * A row goes out by which others may stand, and its answer may get lost. Which version it gets is not known (people write rows, too): no pause
- * lets this master go on without its lease until its own server has told what stands there.
+ * Called when sending a write that may let other nodes stand for election. Its answer may be lost, and its
+ * version is unknown because operators write the cluster state too. So the master may not rely on the pause
+ * until it has read the cluster state from the local server again.
  */
 export function doubtPause(k: Keeper): void {
   if (k.registry !== null && k.pausedAt !== null) k.pausedAt = inDoubt(k, k.registry.epoch);
@@ -101,7 +110,10 @@ function inDoubt({ now }: Keeper, epoch: number): SeenPause {
   return { epoch, version: Number.POSITIVE_INFINITY, established: false, doubtedAt: now };
 }
 
-/** By a look that began after that write, with the own vote in hand: a commit that outlives its session keeps the vote (P30). */
+/**
+ * The doubt ends with a poll sent after that write, while holding the local vote. The vote is needed because
+ * a commit that outlives its client keeps it (P30).
+ */
 function isDoubtOver(k: Keeper, doubtedAt: number | undefined): boolean {
   return doubtedAt !== undefined && ownLink(k).obsAt > doubtedAt && knowsOwnRow(k);
 }

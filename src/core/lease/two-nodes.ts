@@ -1,4 +1,4 @@
-/** Two nodes and nobody else: who may become master is decided by no majority. What is warned of then, and when. */
+/** Warnings for a cluster of two nodes without a witness, where no majority can decide on the master. */
 
 import { votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
@@ -10,7 +10,7 @@ export function areTwoNodes(voters: readonly Voter[]): boolean {
   return voters.length === 2 && voters.every((voter) => voter.kind === 'node');
 }
 
-/** With quorum = auto, which then keeps no guarantee. */
+/** Two nodes with quorum = auto, which gives up the guarantees. */
 export function isTwoNodeAuto(k: Keeper): boolean {
   return areTwoNodes(votersOf(k)) && neededVotes(k) === 1;
 }
@@ -23,7 +23,7 @@ export function twoNodesWarning(voters: readonly Voter[], quorum: 'auto' | 'stri
     : 'two nodes without a witness and quorum = strict: with one lost nobody takes writes; add a third node or a witness';
 }
 
-/** Told once, when it has been so for T: on the way to three nodes there are two for a moment. */
+/** Warns once, after T. A cluster that is being built has two nodes for a moment. */
 export function warnOfTwoNodes(k: Keeper, turn: Turn): void {
   if (!isTwoNodeAuto(k)) {
     k.twoNodesSince = null;

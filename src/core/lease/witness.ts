@@ -1,7 +1,7 @@
 /**
- * Voters without data. A witness lends its advisory lock and keeps one row: the newest registry row and the highest ballot
- * it was given by whoever held its vote. What nodes have in their WAL, a witness has in that row: so a row on it counts
- * like one that a node has flushed, and whoever takes its vote reads it before judging.
+ * Witnesses: voters without data. A witness provides an advisory lock and stores one row, with the newest
+ * cluster state and the highest ballot that holders of its vote have written. That row plays the part of a
+ * node's WAL. A cluster state in it counts as flushed, and a candidate reads it after taking the vote.
  */
 
 import { linkOf, observe, voterNamed, votersOf } from '../links/links.js';
@@ -10,7 +10,7 @@ import type { Keeper, Link } from '../model/state.js';
 import { compareRegistry, type Registry, type Voter } from '../model/types.js';
 import { isNewlyHeld, isVoteGood } from './lease.js';
 
-/** Witnesses whose vote is held, also those that only ask to become voters. */
+/** Witnesses whose vote is held, including registered ones that are not voters yet. */
 function heldWitnesses(k: Keeper): readonly Link[] {
   const held: Link[] = [];
   for (const link of k.links.values())
@@ -19,29 +19,30 @@ function heldWitnesses(k: Keeper): readonly Link[] {
   return held;
 }
 
-/** Does that witness keep this row, or a later one of the same epoch? */
+/** Whether that witness stores this cluster state, or a later one of the same epoch. */
 export function keepsRow(k: Keeper, voter: Voter, row: Registry): boolean {
   const kept = linkOf(k, voter.name)?.obs?.registry ?? null;
   return voter.kind === 'witness' && kept?.epoch === row.epoch && compareRegistry(kept, row) >= 0;
 }
 
 /**
- * It had a row when it became a voter. Without one it has forgotten: people delete it when that witness is replaced, and a node that was away
- * meanwhile has nothing else to learn that from.
+ * Whether the witness still has its row. It had one when it became a voter. Operators delete the row when
+ * they replace the witness, and a node that was away has no other way to learn of the replacement.
  */
 export function remembers(k: Keeper, { name }: Voter): boolean {
   return (linkOf(k, name)?.obs?.registry ?? null) !== null;
 }
 
-/** Witnesses in force that keep this row. */
+/** The voting witnesses that store this cluster state. */
 export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
   return votersOf(k).filter((voter) => keepsRow(k, voter, row));
 }
 
 /**
- * Gives the row to every held witness that has an older one. Only rows whose promise holds: a node that has a row in its
- * WAL has everything before it, a witness has the row alone, and a later candidate will believe it. Not to one with a higher ballot: that
- * election has judged without this row.
+ * Writes the cluster state to every held witness that has an older one. Pass only a cluster state whose
+ * promise about R and k already holds. A node that has it also has all earlier WAL, but a witness has nothing
+ * else, and a later candidate will believe it. A witness with a higher ballot is skipped, because that
+ * election was decided without this cluster state.
  */
 export function tellWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   for (const link of heldWitnesses(k)) {
@@ -53,7 +54,7 @@ export function tellWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   }
 }
 
-/** Writes the ballot of this election on every held witness; gives the names of those that show it. */
+/** Writes this election's ballot to every held witness. Returns the names of those that already show it. */
 export function ballotWitnesses(k: Keeper, turn: Turn, epoch: number): readonly string[] {
   const shown: string[] = [];
   for (const link of heldWitnesses(k)) {
@@ -63,7 +64,7 @@ export function ballotWitnesses(k: Keeper, turn: Turn, epoch: number): readonly 
   return shown;
 }
 
-/** A held witness whose row is newer than the one this node has in its own WAL; of several the newest. */
+/** The held witness with the newest cluster state, if that is newer than the one in this node's WAL. */
 export function witnessAhead(
   k: Keeper,
   ours: Registry,
@@ -77,16 +78,18 @@ export function witnessAhead(
 }
 
 /**
- * The row to judge by: what this node has in its own WAL, or a held witness in its row; whatever is on a majority is there.
- * This worker may have read a newer one on a server that is gone since: nobody has what it promises.
+ * The cluster state that an election goes by: the newest in this node's WAL or on a held witness. That covers
+ * everything that is on a majority. This worker may have read a newer one on a server that has since been
+ * lost, but no remaining node has what that one promises.
  */
 export function rowInForce(k: Keeper, ours: Registry): Registry {
   return witnessAhead(k, ours)?.row ?? ours;
 }
 
 /**
- * Was it seen that what this epoch's row promises holds? Before, no witness is told of it: a worker that finds the row on its
- * own server must have it established like one just written, unless a witness or k members show it. Also where there is no witness: one may come.
+ * Whether the promise of this epoch's cluster state is known to hold: k members of R or a witness show the
+ * epoch. Until then it is written to no witness, and a worker that finds it on the local server must
+ * establish it as if newly written. This also applies without a witness, because one may be added.
  */
 export function isPromiseSeen(k: Keeper): boolean {
   const { registry } = k;

@@ -1,13 +1,13 @@
 /**
- * Signs of life of the master in a look: its server, the row of its epoch, and how long the session of its worker has been silent on each
- * voter. That a lease is over is never concluded from them: lease/notice.ts proves that.
+ * The master's signs of life in an observation: its server, the cluster state of its epoch, and its worker's
+ * last contact with each voter. They never prove that a lease has ended; lease/notice.ts does that.
  */
 
 import { mayBeOf } from '../formats/worker-names.js';
 import type { Keeper, Link } from '../model/state.js';
 import { compareRegistry, type Observation, type Registry } from '../model/types.js';
 
-/** Takes in a look at the master's server, where that shows it as the master of the newest epoch. */
+/** Records an observation that shows the master writable in the newest epoch. */
 export function noteMaster(k: Keeper, { voter, obsAt }: Link, obs: Observation): void {
   const { registry } = k;
   if (registry?.master !== voter || obs.inRecovery || obs.registry?.epoch !== registry.epoch) return;
@@ -16,7 +16,7 @@ export function noteMaster(k: Keeper, { voter, obsAt }: Link, obs: Observation):
   k.brokenElections = 0;
 }
 
-/** Takes in a look at a voter: is the master's worker there, and when did it last say something? */
+/** Records the last contact of the master's worker with this voter, if it has a session there. */
 export function followTrace(k: Keeper, link: Link, obs: Observation): void {
   const master = k.registry?.master ?? null;
   link.trace = null;
@@ -26,14 +26,17 @@ export function followTrace(k: Keeper, link: Link, obs: Observation): void {
   k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);
 }
 
-/** In whichever of its sessions there, by the voter's wall clock. Infinity = it has none. */
+/** The shortest silence among that worker's sessions, by the voter's wall clock. Infinity = it has none. */
 function silenceMs({ workers }: Observation, worker: string): number {
   let leastMs = Number.POSITIVE_INFINITY;
   for (const { name, silentMs } of workers) if (mayBeOf(name, worker)) leastMs = Math.min(leastMs, silentMs);
   return Math.max(0, leastMs);
 }
 
-/** The newest row counts. One of a newer epoch is a sign of life of its master: a whole election fits between two looks. */
+/**
+ * Keeps the newest cluster state. A newer epoch counts as a sign of life of its master, because a whole
+ * election can fit between two polls.
+ */
 export function adopt(k: Keeper, registry: Registry): void {
   if (k.registry !== null && compareRegistry(registry, k.registry) <= 0) return;
   if (k.registry !== null && registry.epoch > k.registry.epoch) k.seenByPeerAt = k.now;

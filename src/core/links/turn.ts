@@ -1,6 +1,6 @@
 /**
- * One turn of the keeper: what it asks for, why, and when it wants to be woken. Also the two or three things every
- * transition needs (send a command, note a reason, draw a random pause). Decides nothing itself.
+ * The output of one step: effects, log records and the next wake-up. Also the helpers that every transition
+ * needs: send a command, log a reason, draw a random pause. This file makes no decisions.
  */
 import type { Command, Effect } from '../model/effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from '../model/reasons.js';
@@ -11,7 +11,7 @@ import { heedOf } from './renewal.js';
 export interface Turn {
   readonly effects: Effect[];
   readonly reasons: ReasonRecord[];
-  /** Monotonic time of the next wake; Infinity = none wished. */
+  /** Monotonic time of the next wake-up; Infinity = none requested. */
   wakeAt: number;
 }
 
@@ -46,7 +46,7 @@ export function note(
   if (k.journal.length > 200) k.journal.shift();
 }
 
-/** What a standby decides in each round of an outage, some times a second. */
+/** Reasons that a standby gives in every round of an outage, several times a second. */
 const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'master-suspected',
   'master-crashed',
@@ -67,12 +67,12 @@ const saidInFull = 3;
 const saidEveryMs = 30_000;
 const forgottenAfterMs = 60_000;
 
-/** Decided in each round of an outage, and told in full a few times only. */
+/** Whether this reason recurs in every round of an outage, so that its logging is throttled. */
 export function isRecurring(code: ReasonCode): boolean {
   return recurring.has(code);
 }
 
-/** The first rounds of an outage are told in full, then one in half a minute. */
+/** Logs the first rounds of an outage in full, and then one every 30 s. */
 function isSaidAgain(k: Keeper, code: ReasonCode): boolean {
   if (!isRecurring(code)) return false;
   const before = k.said.get(code);
@@ -115,7 +115,7 @@ const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
 export function send(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   if (!isIdle(link)) return false;
   const id = k.nextId++;
-  // A master gives no vote up for a silence while it is good: the answer to what was sent may still come and renew it.
+  // A master waits for an answer while the vote is valid, because a late answer still renews it.
   const patienceMs =
     k.role.kind === 'master' && link.vote !== null
       ? link.vote.renewedAt + link.vote.ttlMs - 2 * leaseMarginMs(k.settings) - k.now
@@ -131,7 +131,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
     heed: heedOf(k, link, command),
     deadlineMs: slowCommands.has(command.kind)
       ? Math.min(changeDeadlineMs, Math.max(k.settings.leaseTtlMs / 2, pollDeadlineMs(k.settings)))
-      : // A lock or a slow disk under the own server is no reason to drop its session and with it a vote.
+      : // A lock or a slow disk on the local server must not cost its session, and with it a vote.
         link.voter === k.settings.name
         ? Math.max(pollDeadlineMs(k.settings), k.settings.leaseTtlMs / 2)
         : Math.max(pollDeadlineMs(k.settings), patienceMs),
@@ -139,7 +139,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
   return true;
 }
 
-/** Of the registry on the own server. */
+/** Whether the command writes the cluster state on the local server. */
 export function writesRow({ kind }: Command): boolean {
   return kind === 'end-pause' || (kind.startsWith('write-') && kind !== 'write-witness');
 }

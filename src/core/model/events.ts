@@ -9,7 +9,8 @@ export type Answer =
   | { readonly kind: 'renewed' }
   | {
       readonly kind: 'vote';
-      readonly granted: boolean /** lease_ttl set on the voter with this vote, ms. */;
+      readonly granted: boolean;
+      /** lease_ttl set on the voter with this vote, ms. */
       readonly ttlMs?: number;
       readonly birthAgeMs: number;
       /** Nodes whose resignation is on that voter. */

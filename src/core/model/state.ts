@@ -1,6 +1,7 @@
 /**
- * What a keeper knows. The state is owned by `step`, which changes it in place: one keeper, one owner, no aliases
- * outside. (A fresh copy per event would cost more than the decisions.)
+ * The keeper's state. Only `step` changes it, in place, and nothing else keeps a reference into it. A copy
+ * for each event would cost more than the decisions do.
+ *
  *   starting ──> idle (not registered)
  *      │  └────> standby ──suspicion──> electing ──won──> master
  *      │            ^  ^                   │ ^              │ lease lapsed, sync on
