@@ -86,7 +86,8 @@ async function writeWitness(
   command: Extract<Command, { kind: 'write-witness' }>,
 ): Promise<Answer> {
   const { witness } = session;
-  if (witness === null) throw new CommandError('speaks', 'that server is a node and keeps its own registry');
+  if (witness === null)
+    throw new CommandError('speaks', 'cannot write a witness record: that server is a node');
   await keepOnWitness(session, witness, command);
   return observeWitness(session, witness);
 }
@@ -168,7 +169,7 @@ async function setNames(session: SessionContext, names: string | null, deadlineM
       return {
         kind: 'busy',
         detail:
-          'synchronous_standby_names did not take effect: a mistake in the files, or it is set on the command line',
+          'synchronous_standby_names did not take effect: the configuration files have an error, or it is set on the command line',
       };
     await delay(2);
   }

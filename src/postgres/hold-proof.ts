@@ -32,7 +32,8 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
   // Clients whose commits wait may have used up all connections. That must not end this session, which holds
   // the vote.
   const marker = await openClient(conninfo, options).catch(maskedMessageOf);
-  if (typeof marker === 'string') return notProven(`no new session: ${marker}`);
+  if (typeof marker === 'string')
+    return notProven(`could not open a session to test the commit hold: ${marker}`);
   try {
     const { rows } = await marker.query<{ names: string; pid: number }>(
       `select current_setting('synchronous_standby_names') as names, pg_backend_pid() as pid`,
@@ -69,16 +70,18 @@ async function watch(
         (select count(*)::int from pg_stat_replication where sync_priority > 0) as prioritised`,
       [pid],
     );
-    if (finished()) return notProven('the marker commit did not wait');
+    if (finished()) return notProven('a test commit did not wait');
     const waits = rows[0]?.waits === true;
     const prioritised = rows[0]?.prioritised ?? 0;
     if (waits && prioritised === 0)
-      return { kind: 'proven', proven: true, detail: 'marker waits, no walsender counts' };
+      return { kind: 'proven', proven: true, detail: 'a test commit waits, and no standby is synchronous' };
     if (performance.now() > until) {
       return {
         kind: 'proven',
         proven: false,
-        detail: waits ? `${prioritised} walsenders still count` : 'no marker seen waiting',
+        detail: waits
+          ? `${prioritised} WAL senders are still synchronous`
+          : 'the test commit was not seen waiting',
       };
     }
     await delay(3);

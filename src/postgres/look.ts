@@ -108,7 +108,7 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
     values: [session.applicationName()],
   });
   const row = rows[0];
-  if (row === undefined) throw new CommandError('speaks', 'the observation returned no row');
+  if (row === undefined) throw new CommandError('speaks', 'the poll returned no row');
   checkPid(session, row.pid);
   session.isWritable = !row.in_recovery;
   const observation = withWholeRecords(session, joined(progress, row));
@@ -153,7 +153,7 @@ export async function observeWitness(session: SessionContext, key: WitnessKey): 
     values: witnessValues(session.applicationName(), key, session.schemaKnown),
   });
   const row = rows[0];
-  if (row === undefined) throw new CommandError('speaks', 'the look at the witness returned no row');
+  if (row === undefined) throw new CommandError('speaks', 'the poll of the witness returned no row');
   checkPid(session, row.pid);
   return { kind: 'observed', observation: witnessObservation(row) };
 }

@@ -54,7 +54,7 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
     if (installed.kind === 'missing') await dropBook(client);
     if (installed.kind === 'migration' && !(await hasBook(client))) {
       return refused(
-        `the objects are there, but the record of their migrations (schema ${bookSchema}) is not`,
+        `the objects exist, but the record of their migrations (schema ${bookSchema}) is missing`,
         'restore that schema from the same backup as the objects',
       );
     }
@@ -82,8 +82,8 @@ export function migrateDown(
     }
     if (!(await hasBook(client))) {
       return refused(
-        `the objects are there, but the record of their migrations (schema ${bookSchema}) is not`,
-        'to remove them all the same: DROP SCHEMA pgkeeper CASCADE;',
+        `the objects exist, but the record of their migrations (schema ${bookSchema}) is missing`,
+        'to remove them anyway: DROP SCHEMA pgkeeper CASCADE;',
       );
     }
     const nodes = await client.query<{ name: string }>(

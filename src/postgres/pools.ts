@@ -95,7 +95,7 @@ export class PgBouncerPools implements Pools {
       const why = foreign
         ? pausedAlready
         : /^timeout/.test(text)
-          ? `PAUSE was not done after ${deadlineMs} ms: a client has a transaction open, or it pools sessions; ${text}`
+          ? `PAUSE was not done after ${deadlineMs} ms: a client has a transaction open, or pool_mode is session; ${text}`
           : text;
       return { problem: `PgBouncer ${placeOf(conninfo)}: ${why}`, mayBePaused: !foreign };
     }
@@ -206,7 +206,7 @@ export async function examineConsole(conninfo: string, applicationName: string):
 function consoleText(error: unknown): string {
   const text = maskedMessageOf(error);
   return text.startsWith(noPassword)
-    ? 'it asks for a password and none is given: ~/.pgpass of the user the worker runs as, database pgbouncer'
+    ? 'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as'
     : text;
 }
 

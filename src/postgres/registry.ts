@@ -72,7 +72,7 @@ async function holdersOf({ client }: SessionContext): Promise<string> {
   const { rows } = await client.query<{ holders: string | null }>(`select string_agg(
       format('process %s (%s, %s, %s)', a.pid, a.usename, a.application_name, a.state), ', ') as holders
     from pg_stat_activity a where ${holdsRegistry}`);
-  return `; the registry is locked by ${rows[0]?.holders ?? 'nobody any more'}`;
+  return `; the registry is locked by ${rows[0]?.holders ?? 'a transaction that has since finished'}`;
 }
 
 /** A write that can wait. Answers `busy` if the cluster state is locked, and the core retries later. */
@@ -99,7 +99,7 @@ async function writtenOnce(session: SessionContext, change: Change): Promise<Ans
     'select pg_current_wal_flush_lsn()::text as lsn',
   );
   const registry = registryOf(json);
-  if (registry === null) throw new CommandError('speaks', 'the registry row is empty');
+  if (registry === null) throw new CommandError('speaks', 'the cluster state has no registered node');
   return { kind: 'written', lsn: parseLsn(rows[0]?.lsn ?? '0/0'), registry };
 }
 

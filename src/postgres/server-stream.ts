@@ -52,7 +52,7 @@ export class ServerStream extends EventEmitter {
     const socket = this.#socket;
     if (ms !== null) {
       const late = (): void =>
-        this.destroy(new Error(`timeout: nobody took the connection in ${Math.round(ms)} ms`));
+        this.destroy(new Error(`timeout: the host did not accept the connection in ${Math.round(ms)} ms`));
       const timer = setTimeout(late, ms);
       for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(timer));
     }

@@ -85,7 +85,7 @@ export async function reconcileSlots(
   if (!own.inRecovery) toMaster.end();
   else if (takesPart(own.nodes, node) && master !== undefined)
     look = await slotsOf(toMaster, wholeConninfo(master.conninfo), deadlineMs).catch((error: unknown) => {
-      failures.push(`the slots of ${master.name} could not be looked at: ${messageOf(error)}`);
+      failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
       return null;
     });
   const done: SlotAction[] = [];
@@ -96,7 +96,7 @@ export async function reconcileSlots(
       const { code } = error as { readonly code?: string };
       // A standby has started to use the slot since the poll.
       if (code === '55006') continue;
-      failures.push(`${describeAction(action)} failed: ${messageOf(error)}`);
+      failures.push(`could not apply a slot change (${describeAction(action)}): ${messageOf(error)}`);
       // The server did not answer, so the session is unusable.
       if (code === undefined) break;
     }
@@ -108,21 +108,21 @@ export async function reconcileSlots(
 export function describeAction(action: SlotAction): string {
   switch (action.kind) {
     case 'make':
-      return `slot ${action.slot}: made`;
+      return `slot ${action.slot}: created`;
     case 'remake':
-      return `slot ${action.slot}: made anew, since it ${action.since === 'lost' ? 'was lost (it held more WAL than max_slot_wal_keep_size)' : 'held rows from when this server was master'}`;
+      return `slot ${action.slot}: recreated, because it ${action.since === 'lost' ? 'was lost (it held more WAL than max_slot_wal_keep_size)' : 'kept an xmin from when this server was master'}`;
     case 'drop':
       return `slot ${action.slot}: dropped`;
     case 'advance':
-      return `slot ${action.slot}: moved to ${formatLsn(action.to)}`;
+      return `slot ${action.slot}: advanced to ${formatLsn(action.to)}`;
     case 'stream-by':
-      return action.slot === '' ? 'streaming without a slot' : `streaming by slot ${action.slot}`;
+      return action.slot === '' ? 'streaming without a slot' : `streaming through slot ${action.slot}`;
   }
 }
 
 async function pollRow(client: pg.Client, deadlineMs: number): Promise<PollRow> {
   const [row] = (await queryWithDeadline(client, pollSql, [], deadlineMs)).rows as PollRow[];
-  if (row === undefined) throw new Error('the server told nothing of its slots');
+  if (row === undefined) throw new Error('the query for replication slots returned no row');
   return row;
 }
 

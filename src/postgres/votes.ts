@@ -11,7 +11,7 @@ import { witnessSessionPrefix } from './witness.js';
 export function checkPid(session: SessionContext, pid: number): void {
   session.backendPid ??= pid;
   if (session.backendPid !== pid)
-    throw new CommandError('speaks', 'the backend changed under the session; connect without a pooler');
+    throw new CommandError('speaks', 'the backend process of this session changed; connect without a pooler');
 }
 
 export async function renew(session: SessionContext): Promise<Answer> {
@@ -161,6 +161,7 @@ export async function release(
   const { rows } = await client.query<{ left: number }>(
     `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
   );
-  if (rows[0]?.left !== 0) throw new CommandError('closed', 'advisory locks are left after giving back');
+  if (rows[0]?.left !== 0)
+    throw new CommandError('closed', 'the session still holds an advisory lock after releasing its vote');
   return { kind: 'released', hasNotice: session.noticeTo !== null };
 }

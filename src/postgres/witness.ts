@@ -158,5 +158,5 @@ export async function keepOnWitness(
       leftOver ?? null,
     ],
   );
-  if (rowCount !== 1) throw new CommandError('speaks', 'the witness did not keep the row');
+  if (rowCount !== 1) throw new CommandError('speaks', 'the witness did not store the cluster state');
 }

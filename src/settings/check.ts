@@ -119,7 +119,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
   const parsed = parseConninfo(conninfo);
   // The string itself is not repeated: it may hold a password.
   if (parsed.kind === 'problem')
-    read.problems.push(`the connection to the own server: ${conninfoProblem(conninfo, parsed.message)}`);
+    read.problems.push(`the connection to the local server: ${conninfoProblem(conninfo, parsed.message)}`);
   const settings: Settings = {
     nodeName,
     keepaliveTimeMs,

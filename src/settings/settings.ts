@@ -97,7 +97,7 @@ export const definitions: readonly Definition[] = [
     fallback: null,
     value: 'NAME',
     meaning:
-      'unique name of this node; equals application_name in its primary_conninfo; has to be set here or in the configuration',
+      'unique name of this node; equals application_name in its primary_conninfo; must be set here or in the configuration',
   },
   {
     name: 'keepalive_time',
@@ -110,14 +110,14 @@ export const definitions: readonly Definition[] = [
     name: 'keepalive_count',
     fallback: '3',
     value: 'NUMBER',
-    meaning: 'failures in a row; failover time T = keepalive_time x keepalive_count',
+    meaning: 'missed heartbeats before a failover; failover time T = keepalive_time x keepalive_count',
     aliases: ['keepalives_count'],
   },
   {
     name: 'lease_ttl',
     fallback: null,
     value: 'DURATION',
-    meaning: 'how long a master without its votes may go on writing; less than T (default 2/3 of T)',
+    meaning: 'how long a master may keep writing without renewing its votes; less than T (default 2/3 of T)',
   },
   {
     name: 'fast_failover',
@@ -135,7 +135,7 @@ export const definitions: readonly Definition[] = [
     name: 'priority',
     fallback: '100',
     value: 'NUMBER',
-    meaning: 'the higher is preferred among nodes with equal data; 0 = never master',
+    meaning: 'among nodes with equal data, the highest is promoted; 0 = never master',
   },
   {
     name: 'after_command',
@@ -153,7 +153,7 @@ export const definitions: readonly Definition[] = [
     name: 'async_command',
     fallback: '',
     value: 'COMMAND',
-    meaning: 'shell command run when this master goes async and when it comes back',
+    meaning: 'shell command run when this master falls back to asynchronous replication, and when that ends',
   },
   {
     name: 'start_command',
@@ -172,20 +172,21 @@ export const definitions: readonly Definition[] = [
     name: 'command_timeout',
     fallback: '30s',
     value: 'DURATION',
-    meaning: 'deadline of each of the commands; then it is ended and counts as failed',
+    meaning: 'time limit for each shell command; after it the command is stopped and counts as failed',
   },
   {
     name: 'startup_grace',
     fallback: '30s',
     value: 'DURATION',
-    meaning: 'how long a worker that never saw the master waits for it, so that a slow boot is no failover',
+    meaning:
+      'how long a worker that never saw the master waits for it, so that a slow boot causes no failover',
   },
   {
     name: 'pgbouncer',
     fallback: '',
     value: 'CONNINFO',
     meaning:
-      'admin consoles of PgBouncers, paused around a switchover; several: separated by ; or a new line',
+      'admin consoles of PgBouncers, paused around a switchover; separate several with ; or a new line',
   },
   {
     name: 'pgbouncer_timeout',
@@ -203,32 +204,33 @@ export const definitions: readonly Definition[] = [
     name: 'lost_wal_limit',
     fallback: '1GB',
     value: 'SIZE',
-    meaning: 'how much WAL of this server that a rewind or copy throws away is kept beside it; 0 = none',
+    meaning: 'how much of the WAL that a rewind or copy discards is saved; 0 = none',
   },
   {
     name: 'manage_slots',
     fallback: 'on',
     value: 'on|off',
-    meaning: 'keep a replication slot for every other node on this server, and stream by one',
+    meaning:
+      'keep a replication slot for every other node on this server, and stream through a slot as a standby',
   },
   { name: 'log_level', fallback: 'info', value: 'LEVEL', meaning: 'trace, debug, info, warn or error' },
   {
     name: 'conninfo',
     fallback: null,
     value: 'CONNINFO',
-    meaning: 'how the worker reaches its own server; the flags -d, -h, -p and -U come before it',
+    meaning: 'how the worker reaches the local server; the flags -d, -h, -p and -U override it',
   },
   {
     name: 'data_directory',
     fallback: null,
     value: 'DIR',
-    meaning: 'data directory of the own server (default PGDATA, else asked from the server)',
+    meaning: 'data directory of the local server (default PGDATA, else the server is asked)',
   },
   {
     name: 'bin_directory',
     fallback: null,
     value: 'DIR',
-    meaning: 'where pg_ctl and pg_rewind are (default: found)',
+    meaning: 'directory of pg_ctl and pg_rewind (default: detected)',
   },
 ];
 

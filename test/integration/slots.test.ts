@@ -271,7 +271,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     await untilSlotsAreRight(master);
     assert.match(
       readFileSync(one.worker.logPath, 'utf8'),
-      /slot pgkeeper_node_n\d: made anew, since it was lost/,
+      /slot pgkeeper_node_n\d: recreated, because it was lost/,
     );
   });
 

@@ -150,7 +150,7 @@ test('names that PostgreSQL could not show are refused', () => {
 
 test('a conninfo that cannot be read is told without its text', () => {
   const [problem] = judged({ node_name: 'n1' }, "host=a password='secret").problems;
-  assert.match(problem ?? '', /own server: unterminated/);
+  assert.match(problem ?? '', /local server: unterminated/);
   assert.doesNotMatch(problem ?? '', /secret/);
 });
 
