@@ -237,7 +237,7 @@ export function conninfoProblem(conninfo: string, message: string): string {
   if (!isGrammar) return message;
   const hint = isUri(conninfo)
     ? 'special characters in a URI are written as %XX'
-    : 'a value with blanks stands in single quotes, with \\ before quotes and backslashes inside';
+    : 'put a value that contains spaces in single quotes, and escape quotes and backslashes with \\';
   const mayBeSecret = /password|secret|scram_/i.test(conninfo) || /:\/\/[^/]*:.*\?.*@/s.test(conninfo);
   return `${mayBeSecret ? message.replace(/"(?!=")[^ ].*"/s, '"***"') : message}; ${hint}`;
 }

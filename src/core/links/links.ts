@@ -162,7 +162,7 @@ function giveUpOpening(k: Keeper, turn: Turn, link: Link): void {
     voter,
     attempt,
     failure: 'timeout',
-    detail: 'the connection never got ready',
+    detail: 'the connection attempt timed out',
   });
   link.attempt += 1;
 }

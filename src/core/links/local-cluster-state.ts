@@ -10,7 +10,7 @@ import { seenSince } from './links.js';
 import { writesRow } from './turn.js';
 
 /** If a master's local vote expires while the other votes keep its lease, it reconnects and carries on. */
-export const unanswered = 'the own server took longer for a write than its vote lasts';
+export const unanswered = 'a write on the local server did not finish before its vote expired';
 
 export function ingestOwnRow(k: Keeper, { voter, command, answer }: Arrived): void {
   if (voter !== k.settings.name) return;

@@ -5,136 +5,142 @@
 export const reasons = {
   'worker-started': 'worker started beside {role}',
   'not-registered': 'this server is not in the registry; run pgkeeper.add_node on the master',
-  'standby-connected': 'standby of {master}, epoch {epoch}, {voters} voters',
-  'former-master': 'last master, a standby now, epoch {epoch}, {voters} voters',
-  'server-lost': 'the own server ended its sessions ({failure}: {detail})',
+  'standby-connected': 'this node is a standby of {master} (epoch {epoch}, {voters} voters)',
+  'former-master': 'this node was the last master and is now a standby (epoch {epoch}, {voters} voters)',
+  'server-lost': 'lost the connection to the local PostgreSQL server ({failure}: {detail})',
   'server-stopped':
-    'the own server was shut down cleanly; keeping the lease for up to {waitMs} ms in case it is a restart',
-  'server-crashed': 'the own server crashed',
+    'the local PostgreSQL server was shut down cleanly; keeping the lease for up to {waitMs} ms in case it restarts',
+  'server-crashed': 'the local PostgreSQL server crashed',
   'server-found-fenced':
-    'the own server is down and marked as fenced: its guard or an earlier worker has ended it, or it has ended since',
-  'server-frozen': 'the own server answered no new connection for {silentMs} ms; ending it',
+    'the local PostgreSQL server is down and marked as fenced: its guard or an earlier worker killed it, or it stopped after being fenced',
+  'server-frozen':
+    'the local PostgreSQL server has not answered a new connection for {silentMs} ms; killing it',
   'disk-stalled': 'the disk of {path} has accepted no write for {forMs} ms; {action}',
   'disk-full': 'the disk of {path} is full ({free} free)',
   'server-retired':
-    'the own server takes no session any more and can only come back as a standby; votes given back',
-  'server-retire-failed': 'could not prove the own server dead: {detail}; trying again',
-  'server-started': 'the own server was started again as a standby',
-  'server-start-failed': 'the own server does not start: {detail}; next try in {retryMs} ms',
+    'the local PostgreSQL server is fenced and can restart only as a standby; released the votes',
+  'server-retire-failed':
+    'could not confirm that the local PostgreSQL server has stopped: {detail}; retrying',
+  'server-started': 'restarted the local PostgreSQL server as a standby',
+  'server-start-failed': 'could not start the local PostgreSQL server: {detail}; retrying in {retryMs} ms',
   'limits-raised':
-    'raised {changes} in postgresql.auto.conf: a standby does not start with less than its master has',
-  'server-refuses': 'the own server runs and refuses the sessions of this worker: {detail}',
-  'server-back': 'the own server answers again',
+    'raised {changes} in postgresql.auto.conf: a standby cannot start with lower values than its master',
+  'server-refuses': "the local PostgreSQL server is running but refuses this worker's connections: {detail}",
+  'server-back': 'the local PostgreSQL server answers again',
   'master-suspected':
-    'no sign of life from {master} for {silentMs} ms ({misses} failed polls, {failure}); asking {asked} others',
-  'master-crashed': '{master} cut its sessions and refuses connections; asking {asked} others',
-  'master-seen-by-peer': '{peer} still sees {master}; no failover',
+    'master {master} has not answered for {silentMs} ms ({misses} failed polls, {failure}); asking {asked} other node(s)',
+  'master-crashed':
+    'master {master} dropped its connections and refuses new ones; asking {asked} other node(s)',
+  'master-seen-by-peer': '{peer} still reaches master {master}; no failover',
   'master-back': '{master} answers again',
-  'election-started': 'election: {master} is gone by all accounts after {askedMs} ms',
-  'election-first': 'this node goes first: {ranking}',
-  'election-waits': 'waiting behind {first} for {waitMs} ms: {ranking}',
-  'election-aborted': 'election ended: {why}',
+  'election-started':
+    'starting an election: no node reports contact with master {master} (asked for {askedMs} ms)',
+  'election-first': 'this node is the best candidate: {ranking}',
+  'election-waits': 'waiting {waitMs} ms to let {first} stand for election first: {ranking}',
+  'election-aborted': 'election aborted: {why}',
   'no-majority': 'no majority: {reachable} of {voters} voters reachable, {needed} needed',
-  'votes-held': 'majority of votes: {held} of {voters} held, {needed} needed, after {tookMs} ms',
-  'votes-refused': 'only {held} of {needed} votes after {tookMs} ms; given back, next try in {pauseMs} ms',
+  'votes-held': 'got a majority: {held} of {voters} votes, {needed} needed, after {tookMs} ms',
+  'votes-refused':
+    'got only {held} of the {needed} votes needed after {tookMs} ms; released them, retrying in {pauseMs} ms',
   'operator-failover':
-    'an operator asks this node to take over (loss accepted: {acceptLoss}); there are {here}, without {without}',
-  'peer-ahead': '{peer} has received more ({theirs} > {ours}); {what}',
-  'nodes-frozen': 'frozen: {frozen} follow this node, after {tookMs} ms',
+    'an operator requested a failover to this node (data loss accepted: {acceptLoss}); voters present: {here}; going on without {without}',
+  'peer-ahead': '{peer} has more WAL than this node ({theirs} > {ours}); {what}',
+  'nodes-frozen': '{frozen} other node(s) now replicate from this node, after {tookMs} ms',
   'election-blocked':
-    'not promoted: {have} of the {need} members of R = {members} needed are here; waiting for {awaited}',
+    'not promoted, because commits could be lost: {need} of the synchronous standbys {members} must take part, and only {have} did; waiting for {awaited}',
   'election-left-behind':
-    'not promoted: witness {witness} keeps row {theirs} of the registry, this node has {ours}: the master had gone on without it; waiting for {awaited}',
+    'not promoted: the master went on without this node (witness {witness} has cluster state {theirs}, this node has {ours}); waiting for {awaited}',
   'election-outwaits':
-    '{master} may not know yet that it has lost its votes: keeping them for {waitMs} ms, until no lease of it can be left',
+    '{master} may not know yet that it has lost its votes; waiting {waitMs} ms for its lease to expire',
   'election-rivals':
-    'another epoch was fought for: {rivals} may have been promoted; waiting {waitMs} ms for the end of its lease',
+    '{rivals} may have been promoted in another election; waiting {waitMs} ms for its lease to expire',
   'fencing-command-failed': 'fencing_command failed ({detail}); not promoting',
   'command-done': '{hook}_command ran for {event}',
   'command-failed': '{hook}_command for {event} failed ({detail})',
   promoting:
-    'promoting in epoch {epoch}: received {lsn}, {held} of {voters} votes, R = {members}, k = {needed}',
-  promoted: 'server left recovery after {tookMs} ms',
-  'epoch-established': 'epoch {epoch} is on a majority, after {tookMs} ms',
-  'master-ready': 'this node is master of epoch {epoch}; sync {sync}; {tookMs} ms since {since}',
+    'promoting this node in epoch {epoch} at {lsn} with {held} of {voters} votes; every commit is on at least {needed} of {members}',
+  promoted: 'the local PostgreSQL server left recovery after {tookMs} ms',
+  'epoch-established': 'epoch {epoch} is stored on a majority of the voters, after {tookMs} ms',
+  'master-ready':
+    'this node is master of epoch {epoch}, {tookMs} ms after {since}; synchronous replication: {sync}',
   'promotion-failed': 'promotion did not finish: {why}; fencing this server',
   'promotion-void':
-    'this server was asked to promote, and {master} is master of epoch {epoch} since; ending it, which alone takes that back',
-  'lease-kept': 'lease taken without a change of master: {held} of {voters} votes, epoch {epoch}',
-  'lease-lapsed': 'lease lapsed: {held} of {voters} votes good, {needed} needed; {what}',
-  'claim-failed': 'this server is writable but may not be: {why}; fencing it',
+    'this server has a pending promotion, but {master} has become master of epoch {epoch}; fencing this server to cancel the promotion',
+  'lease-kept': 'this node stays master of epoch {epoch}: got the lease with {held} of {voters} votes',
+  'lease-lapsed': 'the lease expired: {held} of {voters} votes valid, {needed} needed; {what}',
+  'claim-failed': 'this server accepts writes without holding the lease: {why}; fencing it',
   'master-behind':
     '{peer} has WAL that this master lacks ({theirs} > {ours}): the data directory was restored or lost writes; fencing this server, which needs a fresh copy',
   'master-behind-seen':
     '{master} has less WAL than this standby ({theirs} < {ours}): it was restored or lost writes; not streaming from it',
   'newer-master': '{master} is master of epoch {epoch}',
   'under-notice':
-    'another node has found this worker silent on {voter}, and is waiting for the end of its lease; that vote counts again when it has seen this worker back',
+    'another node found this worker silent on {voter} and is waiting for its lease to expire; that vote counts again once the node sees this worker',
   outvoted:
-    '{voter} took part in an election for epoch {ballot} while its vote was lost, and its winner may be master',
+    '{voter} took part in an election for epoch {ballot} while this node did not hold its vote; another node may be master',
   'rejoin-waits':
-    'not leaving for a rejoin yet: without this node {staying} of {voters} voters would stay, {needed} needed',
+    'postponing the rejoin: without this node only {staying} of {voters} voters would remain, {needed} needed',
   'rejoin-started': 'rejoining as standby of {master}: {why} ({mode})',
   'not-streaming':
-    'points at {master} and does not stream from it for {forMs} ms; see the log of this server (WAL removed there, rights, network)',
-  rejoined: 'server came back as a standby after {tookMs} ms: {detail}',
+    'this standby has not streamed from {master} for {forMs} ms; see its server log (possible causes: WAL removed on the master, authentication, network)',
+  rejoined: 'this server rejoined as a standby after {tookMs} ms: {detail}',
   'wal-set-aside':
-    'only this server had what is from {from} to {to} ({commits} commits); its WAL is kept in {folder}',
+    'only this server had the WAL from {from} to {to} ({commits} commits); it is saved in {folder}',
   'wal-thrown-away':
-    'only this server had what is from {from} to {to} ({commits} commits); its WAL is not kept: {why}',
+    'only this server had the WAL from {from} to {to} ({commits} commits); it was not saved: {why}',
   'wal-archived': 'archived {count} WAL segments that were still pending on this former master: {segments}',
   'archive-gap':
     'the WAL archive may lack {segments}: {why}; point-in-time recovery cannot cross a gap, so take a new base backup',
-  'rejoin-failed': 'rejoin failed: {detail}; next try in {retryMs} ms',
-  'sync-wish': 'synchronous_standby_names wished: {wish}',
+  'rejoin-failed': 'rejoin failed: {detail}; retrying in {retryMs} ms',
+  'sync-wish': 'synchronous_standby_names is configured as: {wish}',
   'sync-wish-unknown':
-    'synchronous_standby_names = {wish} names no registered node: commits wait for whom it says while that one streams, and failovers go without',
+    'synchronous_standby_names = {wish} names no registered node: commits wait for those standbys only while they stream, and a failover ignores them',
   'sync-wish-refused': 'synchronous_standby_names = {wish} is refused: {why}; keeping {kept}',
-  'sync-change': 'synchronous set: {from} -> {to} ({path})',
-  'sync-changed': 'synchronous set is {to}, after {tookMs} ms',
-  'sync-change-abandoned': 'change of the synchronous set abandoned in phase {phase}: {why}',
+  'sync-change': 'changing the synchronous standbys from {from} to {to} (method: {path})',
+  'sync-changed': 'the synchronous standbys are now {to}, after {tookMs} ms',
+  'sync-change-abandoned': 'gave up changing the synchronous standbys in phase {phase}: {why}',
   'went-async':
-    'synchronous replication degraded: {wished} wished, {alive} alive; writes go on without standbys',
-  'back-to-sync': 'synchronous replication is back: {to}',
+    'synchronous replication is degraded: {wished} standby(s) configured, {alive} available; commits no longer wait for a standby',
+  'back-to-sync': 'synchronous replication is restored: {to}',
   'voter-added': '{voter} is a voter now: {voters} voters, {needed} make a majority',
   'voter-removed': '{voter} is no longer a voter: {voters} voters, {needed} make a majority',
   'node-following': '{voter} follows this node',
   'node-lost': '{voter} does not answer ({failure})',
   'cannot-connect': 'cannot use {voter}: {detail}',
   'node-back': '{voter} answers again',
-  'leftover-held': '{voter} is writable in old epoch {epoch}; its commits are held and its sessions ended',
+  'leftover-held':
+    'former master {voter} (epoch {epoch}) still accepts writes; blocked its commits and terminated its sessions',
   'next-master': 'next master is {next}',
-  'two-nodes': 'two nodes without a witness: no majority is possible, neither of the guarantees is kept',
+  'two-nodes':
+    'two nodes without a witness: no majority is possible, so a network partition can give two masters and lose data',
   'foreign-server':
-    'another server answers in the place of {voter} (system identifier {identifier}, pg_keeper.node_name {name}); nothing it says or lends counts',
+    'another server answers in the place of {voter} (system identifier {identifier}, pg_keeper.node_name {name}); ignoring its state and its vote',
   'witness-changed':
     'another server answers in the place of witness {voter} (system identifier {identifier}, timeline {timeline}, address {address}, in recovery: {inRecovery}); its vote is void: add it under another name, then remove {voter}',
   'master-left':
-    'the worker stops beside a master: if none runs here again within {leftMs} ms, the guard ends this server and another node takes over',
+    "the master's worker is stopping: unless it is restarted within {leftMs} ms, the guard kills this server and another node takes over",
   removed:
-    'this node is in no registry that the worker can read: it was removed, a right was lost, or the registry is locked (pgkeeper check tells); it is not managed meanwhile',
-  'switchover-started': 'switchover to {target} begins (request {request}): checkpoint first',
+    'the worker cannot find this node in the registry and does not manage it: the node was removed, a privilege was revoked, or the registry is locked; run pgkeeper check',
+  'switchover-started': 'switchover to {target} started (request {request}); running a checkpoint',
   'switchover-refused': 'switchover refused (request {request}): {why}',
   'switchover-failed': 'switchover to {target} failed (request {request}): {why}',
   'switchover-done': 'switchover is done (request {request}): {target} is master of epoch {epoch}',
-  'handing-over': 'handing over to {target}: stopping this server cleanly, {lag} bytes behind',
-  'handover-stopped': 'the server is stopped after {tookMs} ms; asking {target} whether it has everything',
-  'handed-over': '{target} has everything up to {end}; giving it the votes',
-  'handover-broken-off':
-    'handing over to {target} is broken off: {why}; starting this server again as master',
-  'handover-not-resumed': 'the own server is not started as the master it was: {detail}',
-  'pools-paused': 'PgBouncer is paused after {tookMs} ms; clients wait',
-  'pools-resumed': 'PgBouncer is resumed: {resumed} of {named} were paused',
-  'pools-resume-failed': 'PgBouncer is not resumed: {detail}; it is tried on',
-  'pools-paused-too-long':
-    'PgBouncer has been paused for {forMs} ms and nobody is known to have taken over; resuming it',
-  'handover-received': '{master} hands over to this node; electing at once',
-  'cluster-paused': 'the cluster is paused: nobody is promoted or fenced by itself',
-  'cluster-resumed': 'the pause is over',
-  'pause-overruled': 'an operator ends the pause here, the master being gone',
+  'handing-over': 'handing over to {target}, which is {lag} bytes behind; shutting this server down cleanly',
+  'handover-stopped': 'this server shut down after {tookMs} ms; checking that {target} has all its WAL',
+  'handed-over': '{target} has all WAL up to {end}; releasing the votes to it',
+  'handover-broken-off': 'the handover to {target} was aborted: {why}; restarting this server as master',
+  'handover-not-resumed': 'could not restart the local PostgreSQL server as master: {detail}',
+  'pools-paused': 'paused PgBouncer after {tookMs} ms; clients are waiting',
+  'pools-resumed': 'resumed PgBouncer: {resumed} of {named} were paused',
+  'pools-resume-failed': 'could not resume PgBouncer: {detail}; retrying',
+  'pools-paused-too-long': 'PgBouncer has been paused for {forMs} ms and no new master is known; resuming it',
+  'handover-received': '{master} is handing over to this node; starting the election now',
+  'cluster-paused': 'the cluster is paused: no node is promoted or fenced automatically',
+  'cluster-resumed': 'the cluster is no longer paused',
+  'pause-overruled': 'an operator overruled the pause on this node because the master is gone',
   'lease-lapsed-paused':
-    'lease lapsed in a pause: {held} of {voters} votes good, {needed} needed; going on, since nobody is promoted in a pause',
-  'server-left-alone': 'the own server is {what}; it is left as it is ({why})',
+    'the lease expired during a pause: {held} of {voters} votes valid, {needed} needed; staying master, because no node is promoted during a pause',
+  'server-left-alone': 'the local PostgreSQL server is {what}; leaving it alone ({why})',
 } as const;
 
 export type ReasonCode = keyof typeof reasons;
