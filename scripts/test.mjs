@@ -2,7 +2,8 @@
 // with single servers and patient clusters three at a time, clusters whose times would suffer from neighbours one after the other. On the
 // system's PostgreSQL, and what depends on the version on the oldest and the newest from conda-forge too. The simulation runs meanwhile.
 import { spawnSync } from 'node:child_process';
-import { basename, join, resolve } from 'node:path';
+import { statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { readArguments } from './arguments.mjs';
 import { keepServersInMemory } from './memory-folder.mjs';
 import { measurePace } from './pace.mjs';
@@ -33,17 +34,15 @@ const [pattern = ''] = positionals;
 const given = values.bin === undefined ? null : resolve(values.bin);
 /** What differs from one major version to the next: SQL, views and functions, votes, and one failover. */
 const dependsOnVersion =
-  /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
-/** Single servers, in folders and on ports of their own: no times of a cluster are looked at. */
-const isLight =
-  /(registry-.*|assumptions|half-rewound|look|schema-drift|vote-sessions|resignation|master-again|commands-refused|older-source|copy-inside|copy-source|former-master|libpq)\.test\.js$/;
-/** Clusters in which little hangs on when things happen: several at a time, with a longer T. In this order, the longest first. */
-const patient =
-  `two-nodes rejoin archive-gap slots planned-work pgbouncer witness clone commands behind-its-back rolling-upgrade
-  standbys advice operator-mistakes session-defaults boot adopt failover-by-hand missing-wal archive service-manager tls demo lags-and-history namesake tablespaces long-history`.split(
-    /\s+/,
-  );
-const placeOf = (file) => patient.indexOf(basename(file, '.test.js'));
+  /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|poll|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
+/** The folders of test/integration. `pace` stretches T, because clusters side by side slow each other down. */
+const groups = [
+  { folder: 'servers', title: 'real servers', concurrency: 3 },
+  { folder: 'parallel', title: 'real clusters, three at a time', concurrency: 3, pace: 1.5 },
+  { folder: 'serial', title: 'real clusters', concurrency: 1, pace: 1 },
+];
+/** Larger files tend to take longer, and a round ends soonest if they start first. */
+const largestFirst = (a, b) => statSync(b).size - statSync(a).size;
 /** Long, and seldom touched by a change, or cut as the faults below do it: with --all, or asked for. */
 const isRare = /(long-history|tablespaces|partitions)\.test\.js$/;
 /** Copies data by other means where pg_rewind and pg_basebackup are missing. */
@@ -101,35 +100,19 @@ else {
   keepServersInMemory();
   const servers = given === null ? await foundServers() : [[given, given]];
   for (const [i, [title, folder]] of servers.entries()) {
-    const files = filesIn('integration', pattern);
-    const chosen = isUsual
-      ? files.filter((file) => !isRare.test(file) && (i === 0 || dependsOnVersion.test(file)))
-      : files;
-    const environment = { PGKEEPER_TEST_BIN: folder, PGKEEPER_TEST_PART: part };
-    const clusters = chosen.filter((file) => !isLight.test(file));
-    await round(
-      `real servers: ${title}`,
-      chosen.filter((file) => isLight.test(file)),
-      { concurrency: 3, environment, ...onServers },
-    );
-    await round(
-      `real clusters, three at a time: ${title}`,
-      clusters.filter((file) => placeOf(file) >= 0).sort((a, b) => placeOf(a) - placeOf(b)),
-      {
-        concurrency: 3,
-        environment: { ...environment, ...paceOf(1.5) },
+    const isChosen = (file) => !isUsual || (!isRare.test(file) && (i === 0 || dependsOnVersion.test(file)));
+    for (const group of groups) {
+      const files = filesIn(join('integration', group.folder), pattern).filter(isChosen).sort(largestFirst);
+      await round(`${group.title}: ${title}`, files, {
+        concurrency: group.concurrency,
+        environment: {
+          PGKEEPER_TEST_BIN: folder,
+          PGKEEPER_TEST_PART: part,
+          ...(group.pace === undefined ? {} : paceOf(group.pace)),
+        },
         ...onServers,
-      },
-    );
-    await round(
-      `real clusters: ${title}`,
-      clusters.filter((file) => placeOf(file) < 0),
-      {
-        concurrency: 1,
-        environment: { ...environment, ...paceOf(1) },
-        ...onServers,
-      },
-    );
+      });
+    }
   }
   const [first] = servers;
   if (first !== undefined) {

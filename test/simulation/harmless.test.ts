@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { describeFault } from './fault-plan.js';
-import { runHarmless } from './harmless.js';
-import { mutatedCore } from './mutated-core.js';
-import { one } from './mutation.js';
+import { describeFault } from './faults/fault-plan.js';
+import { runHarmless } from './faults/harmless.js';
+import { mutatedCore } from './mutations/mutated-core.js';
+import { one } from './mutations/mutation.js';
 import { perform } from './scenarios/scenario.js';
 
 const seeds = 200;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { mutations, replacementsOf } from './mutations.js';
+import { mutations, replacementsOf } from './mutations/mutations.js';
 import { plays } from './scenarios/plays.js';
 
 test('the text of every mutation stands exactly once in its file', () => {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import type { WorkerClass } from './host.js';
-import { mutatedCore } from './mutated-core.js';
-import type { Mutation } from './mutation.js';
-import { mutations, optionsFor, replacementsOf } from './mutations.js';
-import { run } from './run.js';
+import type { WorkerClass } from './model/host.js';
+import { mutatedCore } from './mutations/mutated-core.js';
+import type { Mutation } from './mutations/mutation.js';
+import { mutations, optionsFor, replacementsOf } from './mutations/mutations.js';
+import { run } from './runs/run.js';
 import { playNamed } from './scenarios/plays.js';
 import { verdictOf } from './scenarios/scenario.js';
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
 import { defaultSettings } from '../support/core-state.js';
-import { Cluster } from './cluster.js';
-import { boot } from './process-faults.js';
+import { boot } from './faults/process-faults.js';
+import { Cluster } from './model/cluster.js';
 
 test('a master that comes back with one of its two synchronous standbys goes on with less', () => {
   const topology = {

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { mutatedCore } from './mutated-core.js';
-import { mutationNamed, optionsFor, replacementsOf } from './mutations.js';
-import { run } from './run.js';
-import { shrink, smallest } from './shrink.js';
+import { mutatedCore } from './mutations/mutated-core.js';
+import { mutationNamed, optionsFor, replacementsOf } from './mutations/mutations.js';
+import { run } from './runs/run.js';
+import { shrink, smallest } from './runs/shrink.js';
 
 function digest(seed: number): string {
   const { cluster, violations } = run({ seed, workerClass: Worker, recording: true });

@@ -1,7 +1,7 @@
 /** Every play once more, with the rule that answers it taken out of the core: it must be missed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mutatedCore } from './mutated-core.js';
+import { mutatedCore } from './mutations/mutated-core.js';
 import { plays } from './scenarios/plays.js';
 import { perform, seeds } from './scenarios/scenario.js';
 

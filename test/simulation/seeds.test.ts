@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { run } from './run.js';
+import { run } from './runs/run.js';
 
 /** Enough to meet every kind of fault many times; well under a minute on one core. */
 const fixedSeeds = 250;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import type { WorkerClass } from './host.js';
-import { mutatedCore } from './mutated-core.js';
-import { one } from './mutation.js';
-import { run } from './run.js';
-import { underStorms } from './storm-plan.js';
+import { underStorms } from './faults/storm-plan.js';
+import type { WorkerClass } from './model/host.js';
+import { mutatedCore } from './mutations/mutated-core.js';
+import { one } from './mutations/mutation.js';
+import { run } from './runs/run.js';
 
 const verdictOf = (seed: number, workerClass: WorkerClass) =>
   run({ ...underStorms(seed), workerClass, stopAtFirst: true }).violations[0];

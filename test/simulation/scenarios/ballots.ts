@@ -1,6 +1,6 @@
 /** Ballots that are left over from elections before, and what they could hide or be hidden by (I1, I7, I17). */
 import { ballotOf, ballotText } from '../../../src/core/history/ballot.js';
-import { rowBelowBallot } from '../mutation.js';
+import { rowBelowBallot } from '../mutations/mutation.js';
 import { restartWorker, seemsDead, takesNobody, workerStartsServer, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,6 +1,6 @@
 /** `pgkeeper failover --accept-data-loss`: what an operator's word may give up, and what not. */
 
-import { withMaintenance } from '../planned-work-model.js';
+import { withMaintenance } from '../model/planned-work.js';
 import { mustServe } from './circumstances.js';
 import { forkUnknown } from './manual-promotions.js';
 import { one, type Scenario } from './scenario.js';

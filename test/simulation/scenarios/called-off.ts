@@ -1,7 +1,7 @@
 /** A handover that is called off after somebody else was promoted (I8, I28). */
-import { targetOf } from '../configuration.js';
-import { mistakenly } from '../mutation.js';
-import { withOpenRequest } from '../planned-work-model.js';
+import { targetOf } from '../model/configuration.js';
+import { withOpenRequest } from '../model/planned-work.js';
+import { mistakenly } from '../mutations/mutation.js';
 import { insistOnSwitchover, seemsDead, writesOn } from './circumstances.js';
 import type { Scenario, Without } from './scenario.js';
 import type { Stage } from './stage.js';

@@ -1,10 +1,10 @@
 /** What befalls the cluster of a play: operators, a postmaster that hangs; and what it must bear meanwhile. */
 import { openRequest } from '../../../src/core/model/plan.js';
 import type { Registry, Voter } from '../../../src/core/model/types.js';
-import { Connection } from '../network.js';
-import { withOpenRequest } from '../planned-work-model.js';
-import type { Recovery } from '../recovery.js';
-import type { Server } from '../server.js';
+import { Connection } from '../model/network.js';
+import { withOpenRequest } from '../model/planned-work.js';
+import type { Recovery } from '../model/recovery.js';
+import type { Server } from '../model/server.js';
 import { killWorkerAndGuard } from './guards.js';
 import type { Stage } from './stage.js';
 

@@ -1,6 +1,6 @@
 /** What the workers of a play decided, and what is done in the very moment of a decision. */
 import type { ReasonCode, ReasonRecord } from '../../../src/core/model/reasons.js';
-import type { Cluster } from '../cluster.js';
+import type { Cluster } from '../model/cluster.js';
 
 export interface Decision {
   readonly host: string;

@@ -1,7 +1,7 @@
 /** A master that others have replaced, or are about to, and what could let its commits go all the same (I6, I8, I13, I16, I19). */
 
 import { holdNames } from '../../../src/core/model/types.js';
-import { unconfirmed } from '../mutation.js';
+import { unconfirmed } from '../mutations/mutation.js';
 import {
   isFull,
   promotedAndCutOff,

@@ -1,5 +1,5 @@
 /** People edit the files of servers, and make mistakes: all goes on, and no commit is lost in a cut that comes later (I10, I25). */
-import { streamConninfo } from '../cluster.js';
+import { streamConninfo } from '../model/cluster.js';
 import { alterNames, changeNodes, mustServe, restartWorker } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import { barmanStreams, splitWithCommit } from './settings.js';

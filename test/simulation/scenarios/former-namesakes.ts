@@ -1,5 +1,5 @@
 /** Sync off: the host that was given up was the master when its server died. Its worker runs on, and another server gets its name (I21). */
-import { streamConninfo } from '../cluster.js';
+import { streamConninfo } from '../model/cluster.js';
 import { crashesForGood, mustServe, writesOn } from './circumstances.js';
 import { endHolder } from './left-sessions.js';
 import { goesByN3, stopOldWorker } from './namesakes.js';

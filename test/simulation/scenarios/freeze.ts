@@ -1,5 +1,5 @@
 /** What an election may believe: positions (A3), who follows (A5, A7, B13), the registry it judges by (A6). */
-import type { Replacement } from '../mutated-core.js';
+import type { Replacement } from '../mutations/mutated-core.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

@@ -1,5 +1,5 @@
 /** Hosts whose guard is gone as well: what the guard would do otherwise is not what a schedule is about. */
-import type { Host } from '../host.js';
+import type { Host } from '../model/host.js';
 
 /** Both at once: nobody is left to end the server. */
 export function killWorkerAndGuard(host: Host): void {

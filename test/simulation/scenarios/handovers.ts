@@ -1,7 +1,7 @@
 /** Switchovers that somebody disturbs between the stop of the master and the votes of its target (I28). */
 import { openRequest, pauseOf } from '../../../src/core/model/plan.js';
 import type { Registry } from '../../../src/core/model/types.js';
-import { withPriority } from '../planned-work-model.js';
+import { withPriority } from '../model/planned-work.js';
 import { isStartedAsMaster, makesStandbyMaster } from './called-off.js';
 import { askSwitchover, insistOnSwitchover, isFull, onWrite, resetVotes } from './circumstances.js';
 import { anyPause, paused, writePause } from './pausing.js';

@@ -1,6 +1,6 @@
 /** Sync off: sessions without the lock that do not mean that their worker has let go: it has lost them, or has had the vote again since (I21). */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
-import type { Cluster } from '../cluster.js';
+import type { Cluster } from '../model/cluster.js';
 import { crashesForGood, leaveSession, takesNobody, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

@@ -1,6 +1,6 @@
 /** What must not stop a cluster: who is ahead but may not lead (B1), dead servers (B3), blocked candidates (B4), false witnesses (B5), stuck replay (B6), full servers (B10). */
 
-import { runLongQuery } from '../clients.js';
+import { runLongQuery } from '../model/clients.js';
 import { promotedWithoutItsRow, seemsDead, workerStartsServer } from './circumstances.js';
 import { killWorkerAndGuard, withoutGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -2,7 +2,7 @@
  * How PostgreSQL's locks behave: one for each database (A9), kept on a standby for a dead master (B7), kept after an error (B8). Statements
  * carry these rules, so the mistakes are made in their model; `vote-sessions.test.ts` has the real ones.
  */
-import { mistakenly } from '../mutation.js';
+import { mistakenly } from '../mutations/mutation.js';
 import { writesOn } from './circumstances.js';
 import type { Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

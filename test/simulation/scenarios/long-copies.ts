@@ -1,5 +1,5 @@
 /** What a worker learns while its server is being copied, which takes longer than T (I22, I25, I26). */
-import { removeWal } from '../process-faults.js';
+import { removeWal } from '../faults/process-faults.js';
 import { changeNodes, mustServe, removeNode } from './circumstances.js';
 import { removedUnseen } from './removed-meanwhile.js';
 import { one, type Scenario } from './scenario.js';

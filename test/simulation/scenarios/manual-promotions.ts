@@ -1,5 +1,5 @@
 /** A standby is promoted by hand and writes more WAL than the others have. Its timeline is not "ahead" for that (I13). */
-import { fileBytes } from '../replication.js';
+import { fileBytes } from '../model/replication.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import type { Commit } from './streams.js';

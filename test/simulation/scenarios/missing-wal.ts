@@ -1,7 +1,7 @@
 /** Standbys that need WAL which the master has removed, and one that only seems to. */
 import { ballotText } from '../../../src/core/history/ballot.js';
-import { removeWal } from '../process-faults.js';
-import type { Server } from '../server.js';
+import { removeWal } from '../faults/process-faults.js';
+import type { Server } from '../model/server.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

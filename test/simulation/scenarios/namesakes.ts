@@ -1,5 +1,5 @@
 /** The worker of a host that was given up runs on beside its dead server, and another server has got its name (I21, I23). */
-import { streamConninfo } from '../cluster.js';
+import { streamConninfo } from '../model/cluster.js';
 import {
   changeNodes,
   crashesForGood,

@@ -1,6 +1,6 @@
 /** Nodes that are registered and have no vote: new ones, and those whose address was changed (I23). */
 import type { Voter } from '../../../src/core/model/types.js';
-import { streamConninfo, voterOf } from '../cluster.js';
+import { streamConninfo, voterOf } from '../model/cluster.js';
 import {
   changeNodes,
   promotedHalf,

@@ -1,5 +1,5 @@
 /** The lease of a former master where the election goes by other voters than that lease, or by an operator's word (I21). */
-import { Connection } from '../network.js';
+import { Connection } from '../model/network.js';
 import { acceptsAnyLoss } from './by-hand.js';
 import { removeNode, resetVotes, writesOn } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,6 +1,6 @@
 /** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21 to I23, I29). */
 
-import { withPause } from '../planned-work-model.js';
+import { withPause } from '../model/planned-work.js';
 import {
   changeNodes,
   removeNode,

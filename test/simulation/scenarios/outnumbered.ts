@@ -3,7 +3,7 @@
  * until its own row has their version, nor where those witnesses are out of hand by the row of its epoch.
  */
 import type { Voter } from '../../../src/core/model/types.js';
-import { awaitsItsRow } from '../promotion-model.js';
+import { awaitsItsRow } from '../model/promotion.js';
 import { changeNodes, onWrite, removeNode, removeNodes, waitsToPromote, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario, type Without } from './scenario.js';

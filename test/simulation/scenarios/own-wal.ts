@@ -1,5 +1,5 @@
 /** A standby that people once start without standby.signal: it writes WAL of its own on the timeline of its master (I13, I17). */
-import { fileBytes } from '../replication.js';
+import { fileBytes } from '../model/replication.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 

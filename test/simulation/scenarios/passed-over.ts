@@ -1,5 +1,5 @@
 /** Promotions that got no row of their own before somebody else was promoted past them (I17). */
-import { withPriority } from '../planned-work-model.js';
+import { withPriority } from '../model/planned-work.js';
 import { stallsAsPromoted, workerStartsServer } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,5 +1,5 @@
 /** Steps of the plays in which a cluster is paused. */
-import { withPause } from '../planned-work-model.js';
+import { withPause } from '../model/planned-work.js';
 import { mustServe } from './circumstances.js';
 import { one, type Without } from './scenario.js';
 import type { Stage } from './stage.js';

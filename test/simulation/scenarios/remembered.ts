@@ -1,7 +1,7 @@
 /** The registry of the master is locked, and its worker goes on by the row that it read last (I10, I29). */
 import { handoverIn } from '../../../src/core/model/plan.js';
 import type { Registry } from '../../../src/core/model/types.js';
-import { withPause } from '../planned-work-model.js';
+import { withPause } from '../model/planned-work.js';
 import { alterNames, askSwitchover, onWrite, writeOften, writesOn } from './circumstances.js';
 import { withoutHoldAgain } from './emptied.js';
 import { one, type Scenario, type Without } from './scenario.js';

@@ -1,5 +1,5 @@
 /** What the promise in a server's files does not tell of a node that no row names (I22). */
-import { markFenced } from '../own-server-model.js';
+import { markFenced } from '../model/own-server.js';
 import { mustServe, waitsToPromote, writesOn } from './circumstances.js';
 import { isPromotedWithItsRemoval, removalIsOnItsWay, removedUnseen } from './removed-meanwhile.js';
 import { revoke } from './rights.js';

@@ -1,6 +1,7 @@
 /** Nodes that were removed: no commit waits for them, and when they are added again their workers hear of it (I25). */
-import { voterOf } from '../cluster.js';
-import { removeWal } from '../process-faults.js';
+
+import { removeWal } from '../faults/process-faults.js';
+import { voterOf } from '../model/cluster.js';
 import { changeNodes, crashesForGood, mustServe, removeNode } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 

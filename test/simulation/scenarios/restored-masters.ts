@@ -1,5 +1,5 @@
 /** All hosts go down, and the master comes back with the data of an earlier backup (I31). */
-import { fileBytes } from '../replication.js';
+import { fileBytes } from '../model/replication.js';
 import { restartWorker } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

@@ -1,5 +1,5 @@
 /** A registry that is gone or cannot be read any more: with the WAL that comes to one server earlier than to another. */
-import { holds } from '../wal.js';
+import { holds } from '../model/wal.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 

@@ -1,8 +1,8 @@
 /** A schedule of the protocol's review as a play: what is done when, what must come of it, and which rule it needs. */
-import type { Violation } from '../checkers.js';
-import type { Cluster } from '../cluster.js';
-import type { WorkerClass } from '../host.js';
-import type { Replacement } from '../mutated-core.js';
+import type { Violation } from '../checks/checkers.js';
+import type { Cluster } from '../model/cluster.js';
+import type { WorkerClass } from '../model/host.js';
+import type { Replacement } from '../mutations/mutated-core.js';
 import type { Setting } from './setting.js';
 import { Stage, Unfulfilled, WaitedInVain } from './stage.js';
 

@@ -1,6 +1,6 @@
 /** Sync off: claims that give votes back, or go on without an end, while their server acknowledges (I4, I21). */
 
-import { withPause } from '../planned-work-model.js';
+import { withPause } from '../model/planned-work.js';
 import { restartWorker, takesNobody, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,8 +1,8 @@
 /** The cluster of a schedule: how many, what is wished, who may lead. Latencies are small, and differ with the seed. */
 import type { CoreSettings } from '../../../src/core/model/types.js';
 import { defaultSettings } from '../../support/core-state.js';
-import { Cluster } from '../cluster.js';
-import type { Host, WorkerClass } from '../host.js';
+import { Cluster } from '../model/cluster.js';
+import type { Host, WorkerClass } from '../model/host.js';
 
 export interface Setting {
   readonly nodes: number;

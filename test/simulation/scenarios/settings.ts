@@ -1,5 +1,5 @@
 /** What people set while all is well, and a fault that comes later: what a worker takes over, and from when on (I1, I10). */
-import { streamConninfo } from '../cluster.js';
+import { streamConninfo } from '../model/cluster.js';
 import {
   alterNames,
   changeNodes,

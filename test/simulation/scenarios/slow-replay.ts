@@ -1,7 +1,7 @@
 /** A standby whose replay lags by files, and whose WAL receiver meets the end of its timeline meanwhile (I12, I13, P45). */
 import { ballotOf } from '../../../src/core/history/ballot.js';
-import { targetOf } from '../configuration.js';
-import { WalReceiver } from '../replication.js';
+import { targetOf } from '../model/configuration.js';
+import { WalReceiver } from '../model/replication.js';
 import { crashesForGood, isFull } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

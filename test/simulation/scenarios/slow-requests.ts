@@ -1,5 +1,5 @@
 /** Sync off: the statement that asks for a promotion outlives its worker, and nothing shows of it yet when the next one looks (I22). */
-import type { Server } from '../server.js';
+import type { Server } from '../model/server.js';
 import { waitsToPromote, writesOn } from './circumstances.js';
 import { one, type Scenario, type Without } from './scenario.js';
 import type { Stage } from './stage.js';

@@ -5,14 +5,14 @@
  */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Registry } from '../../../src/core/model/types.js';
-import type { Cluster } from '../cluster.js';
-import { healAll } from '../faults.js';
-import type { Host, WorkerClass } from '../host.js';
-import type { Machine, Path } from '../network.js';
-import { boot } from '../process-faults.js';
-import { judgeEnd, problemOf } from '../run.js';
-import type { Server } from '../server.js';
-import { holds } from '../wal.js';
+import { healAll } from '../faults/faults.js';
+import { boot } from '../faults/process-faults.js';
+import type { Cluster } from '../model/cluster.js';
+import type { Host, WorkerClass } from '../model/host.js';
+import type { Machine, Path } from '../model/network.js';
+import type { Server } from '../model/server.js';
+import { holds } from '../model/wal.js';
+import { judgeEnd, problemOf } from '../runs/run.js';
 import { type Decision, Decisions } from './decisions.js';
 import { clusterOf, type Setting } from './setting.js';
 import { type Commit, endSessionsOf, resetStream, StalledStream, writeOnce } from './streams.js';

@@ -1,5 +1,5 @@
 /** Sync off: notices that the master does not find, and notices that come back though it is there (I21, I26). */
-import { mistakenly } from '../mutation.js';
+import { mistakenly } from '../mutations/mutation.js';
 import { isFull } from './circumstances.js';
 import { landsInOtherDatabase } from './locks.js';
 import { one, type Scenario } from './scenario.js';

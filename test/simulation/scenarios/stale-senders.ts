@@ -1,6 +1,7 @@
 /** What pg_stat_replication shows of standbys that do not get anything (I10, I15, I25). */
-import { targetOf } from '../configuration.js';
-import { removeWal } from '../process-faults.js';
+
+import { removeWal } from '../faults/process-faults.js';
+import { targetOf } from '../model/configuration.js';
 import { mustServe, seemsDead, writeOften } from './circumstances.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';

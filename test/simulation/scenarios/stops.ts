@@ -1,5 +1,5 @@
 /** People stop servers, as they had said before or not, and then another host is lost (I11, I20, I25, I28). */
-import { withMaintenance } from '../planned-work-model.js';
+import { withMaintenance } from '../model/planned-work.js';
 import { askSwitchover, mustServe, writesOn } from './circumstances.js';
 import { withoutGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,9 +1,9 @@
 /** Single commits, and streams that stand still: who has what is decided by the schedule. */
-import { Connection } from '../network.js';
-import type { WalReceiver } from '../replication.js';
-import type { Server } from '../server.js';
-import { waitForStandbys } from '../sync-replication.js';
-import type { Branch } from '../wal.js';
+import { Connection } from '../model/network.js';
+import type { WalReceiver } from '../model/replication.js';
+import type { Server } from '../model/server.js';
+import { waitForStandbys } from '../model/sync-replication.js';
+import type { Branch } from '../model/wal.js';
 import type { Stage } from './stage.js';
 
 export interface Commit {

@@ -1,9 +1,9 @@
 /** How a standby comes to have more of a timeline than the next one branched off from, and what its master sees of it. */
-import { targetOf } from '../configuration.js';
-import { Connection } from '../network.js';
-import { WalSender } from '../replication.js';
-import { releaseBy } from '../sync-replication.js';
-import { endOfTimeline } from '../wal.js';
+import { targetOf } from '../model/configuration.js';
+import { Connection } from '../model/network.js';
+import { WalSender } from '../model/replication.js';
+import { releaseBy } from '../model/sync-replication.js';
+import { endOfTimeline } from '../model/wal.js';
 import type { Stage } from './stage.js';
 import { stallDisk } from './streams.js';
 

@@ -3,7 +3,7 @@
  * in the present epoch, and who was started anew since must not be ended for it (I8, I17, I21, I25).
  */
 
-import { withMaintenance } from '../planned-work-model.js';
+import { withMaintenance } from '../model/planned-work.js';
 import { masterOutlivesRequest, mustServe, waitsToPromote, writesOn } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { forkUnknown } from './manual-promotions.js';

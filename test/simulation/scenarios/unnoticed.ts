@@ -1,5 +1,5 @@
 /** Promotions that nobody but the promoted server knows of: their old master did not notice, or they never got their row. */
-import { rowBelowBallot } from '../mutation.js';
+import { rowBelowBallot } from '../mutations/mutation.js';
 import { restartWorker, seemsDead } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario, type Without } from './scenario.js';

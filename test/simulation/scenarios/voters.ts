@@ -1,6 +1,6 @@
 /** Changes of the voters in force (I23). */
-import { streamConninfo, voterOf } from '../cluster.js';
-import { unconfirmed } from '../mutation.js';
+import { streamConninfo, voterOf } from '../model/cluster.js';
+import { unconfirmed } from '../mutations/mutation.js';
 import { changeNodes, mustServe, removeNode, removeNodes } from './circumstances.js';
 import { killWorkerAndGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,6 +1,6 @@
 /** Votes and the lease: when a vote may be given (A10), when it is given back (B3, B6), who may still believe in one (A11, A12). */
 
-import { restartAfterBackendCrash } from '../shutdown.js';
+import { restartAfterBackendCrash } from '../model/shutdown.js';
 import { expectDead, leaveSession, resetVotes, seemsDead, takesNobody } from './circumstances.js';
 import { killWorkerAndGuard, withoutGuard } from './guards.js';
 import { one, type Scenario } from './scenario.js';

@@ -1,8 +1,8 @@
 /** Schedules that need voters without data: a row without the WAL before it (A1), and a witness that is not the one that was added (A13). */
 
-import type { Replacement } from '../mutated-core.js';
-import { addWitness } from '../operators.js';
-import { startWitness } from '../witness-faults.js';
+import { addWitness } from '../faults/operators.js';
+import { startWitness } from '../faults/witness-faults.js';
+import type { Replacement } from '../mutations/mutated-core.js';
 import { one, type Scenario } from './scenario.js';
 import type { Stage } from './stage.js';
 import { type Commit, stallDisk } from './streams.js';

@@ -1,0 +1,102 @@
+/** The demo as a program: what it says, and that it leaves nothing behind, however it ends. */
+import assert from 'node:assert/strict';
+import { exec } from 'node:child_process';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { textOf } from '../../../src/process/text-of.js';
+import { until } from '../../../src/testbed/until.js';
+import { environment, type Running, start } from '../../support/command-line.js';
+import { installation } from '../../support/registry-servers.js';
+import { assertSafe } from '../../support/safety.js';
+
+const bin = ['--bin', installation.binDirectory];
+
+/** Shared memory that the servers in that folder have now: other servers come and go on this machine meanwhile. */
+function memoryOf(folder: string): readonly string[] {
+  if (!existsSync(folder)) return [];
+  return readdirSync(folder).flatMap((node) => {
+    const [pid = '', , , , , , key = ''] = textOf(join(folder, node, 'data', 'postmaster.pid')).split('\n');
+    const segment = key.trim().split(/\s+/)[1];
+    const files = [...textOf(`/proc/${pid}/maps`).matchAll(/\/dev\/shm\/\S+/g)].map(([file]) => file);
+    return segment === undefined ? files : [`segment ${segment}`, ...files];
+  });
+}
+
+function exists(memory: string): boolean {
+  if (memory.startsWith('/')) return existsSync(memory);
+  const rows = textOf('/proc/sysvipc/shm').split('\n');
+  return rows.some((row) => `segment ${row.trim().split(/\s+/)[1]}` === memory);
+}
+
+/** Collects what the demo's servers ever had, until it ends. */
+async function watchMemory(demo: Running): Promise<ReadonlySet<string>> {
+  const seen = new Set<string>();
+  let runs = true;
+  void demo.ended.then(() => {
+    runs = false;
+  });
+  while (runs) {
+    const folder = folderPattern.exec(demo.out())?.[1];
+    for (const one of folder === undefined ? [] : memoryOf(folder)) seen.add(one);
+    await delay(50);
+  }
+  return seen;
+}
+
+function leavesNoMemory(seen: ReadonlySet<string>): void {
+  assert.ok(seen.size >= 3, 'each server has some');
+  assert.deepEqual([...seen].filter(exists), []);
+}
+
+const folderPattern = / in (\/\S*\/pgkeeper-\w+)\n/;
+
+function folderIn(out: string): string {
+  const folder = folderPattern.exec(out)?.[1];
+  assert.ok(folder !== undefined, out);
+  return folder;
+}
+
+test('the demo', { concurrency: false }, async (suite) => {
+  await suite.test('kills a master, loses nothing, and leaves no folder and no memory', async () => {
+    const demo = start(['demo', ...bin]);
+    const memory = await watchMemory(demo);
+    const out = demo.out();
+    assertSafe(!/^of these lost +[1-9]/m.test(out), `the demo lost acknowledged rows:\n${out}`);
+    assert.equal(await demo.ended, 0, out);
+    assert.match(out, /^acknowledged rows, counted on n[23] +[1-9]\d*$/m);
+    assert.match(out, /^of these lost +0$/m);
+    assert.ok(!existsSync(folderIn(out)));
+    leavesNoMemory(memory);
+  });
+
+  await suite.test(
+    'with --keep the cluster goes on, and the commands it tells of work from anywhere',
+    async () => {
+      const demo = start(['demo', '--keep', ...bin]);
+      const line = await until(
+        'it tells how to look',
+        () => /^ +(.* explain -d .*)$/m.exec(demo.out())?.[1],
+        60_000,
+      );
+      const { stdout } = await promisify(exec)(line, { cwd: '/', env: environment() });
+      assert.match(stdout, /would be promoted/);
+      demo.child.kill('SIGINT');
+      assert.equal(await demo.ended, 1);
+      assert.ok(!existsSync(folderIn(demo.out())));
+    },
+  );
+
+  await suite.test('interrupted while it runs it does the same', async () => {
+    const demo = start(['demo', ...bin]);
+    const watch = watchMemory(demo);
+    await until('a client writes', () => /a client begins to write/.test(demo.out()));
+    await delay(500);
+    demo.child.kill('SIGINT');
+    assert.equal(await demo.ended, 1);
+    assert.ok(!existsSync(folderIn(demo.out())));
+    leavesNoMemory(await watch);
+  });
+});

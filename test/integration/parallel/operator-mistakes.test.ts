@@ -1,0 +1,160 @@
+/** Things that operators do to a cluster without asking pgkeeper: restore the master, promote a standby, raise a limit. */
+import assert from 'node:assert/strict';
+import { renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe } from 'node:test';
+import { copyFrom } from '../../../src/process/copy/base-copy.js';
+import type { TestNode } from '../../../src/testbed/cluster.js';
+import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
+import { FailoverCluster, installation, registryOf, stepsOn } from '../../support/failover-cluster.js';
+import { losePower } from '../../support/guards.js';
+import { everything } from '../../support/part.js';
+import { startKilled } from '../../support/start-killed.js';
+
+describe('what operators do behind the back of pgkeeper', { concurrency: false }, () => {
+  let three: FailoverCluster;
+
+  before(async () => {
+    three = await FailoverCluster.create({ nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' });
+  });
+
+  after(() => three.remove());
+
+  const step = stepsOn(() => three);
+
+  async function settled(): Promise<[TestNode, TestNode, TestNode]> {
+    const master = await three.master();
+    await three.untilAllVote(master.name);
+    await until(
+      'both standbys are synchronous',
+      async () => (await registryOf(master)).syncMembers.length === 2,
+    );
+    const [a, b] = three.cluster.nodes.filter((node) => node !== master);
+    assert.ok(a !== undefined && b !== undefined);
+    return [master, a, b];
+  }
+
+  const reasonsOf = (node: TestNode, since: number) =>
+    node.worker.decisions(since).map(({ reason }) => reason);
+
+  async function untilMoreAcknowledged(rows: number): Promise<void> {
+    const count = three.writer.acknowledged.length + rows;
+    await until('more rows are acknowledged', () => three.writer.acknowledged.length >= count);
+  }
+
+  /** Backs the master up, writes on, and calls `lose`. Then puts the backup in the place of its data. */
+  async function restore(old: TestNode, lose: () => Promise<void>): Promise<void> {
+    const { dataDirectory, folder } = old.server;
+    const backup = join(folder, 'backup');
+    const { binDirectory } = installation;
+    await copyFrom({ source: old.server.conninfo(), dataDirectory: backup, binDirectory });
+    await untilMoreAcknowledged(100);
+    await lose();
+    await until('its server is gone', () => !old.server.isRunning());
+    rmSync(dataDirectory, { recursive: true });
+    renameSync(backup, dataDirectory);
+    rmSync(join(dataDirectory, 'standby.signal'), { force: true });
+  }
+
+  async function assertCopied(old: TestNode, next: TestNode, wall: number): Promise<void> {
+    await three.cluster.untilSettled(next.name);
+    await three.assertNothingLost(next);
+    const rejoins = old.worker.decisions(wall).filter(({ reason }) => reason === 'rejoined');
+    assert.match(JSON.stringify(rejoins[0]), /fresh copy/);
+    assert.ok(reasonsOf(old, wall).includes('wal-set-aside'), 'what it wrote after the restore is kept');
+  }
+
+  step('a master that is restored from a backup fences itself, and no row is lost', async () => {
+    const [old, ...standbys] = await settled();
+    await restore(old, async () => {
+      for (const { worker } of standbys) worker.killNow();
+      await losePower(old);
+      for (const { server } of standbys) server.kill();
+    });
+    const [since, wall] = [performance.now(), Date.now()];
+    for (const { server, worker } of standbys) {
+      await startKilled(server);
+      worker.start();
+    }
+    for (const node of standbys)
+      await until(`the worker of ${node.name} runs`, () =>
+        reasonsOf(node, wall).includes('standby-connected'),
+      );
+    await startKilled(old.server);
+    old.worker.start();
+
+    await until('the old master notices', () => reasonsOf(old, wall).includes('master-behind'));
+    await assertCopied(old, await three.untilTakenOver(old, since), wall);
+  });
+
+  step('a master that is restored after a failover is copied afresh', async () => {
+    const [old] = await settled();
+    const [since, wall] = [performance.now(), Date.now()];
+    await restore(old, () => losePower(old));
+    const next = await three.untilTakenOver(old, since);
+    await startKilled(old.server);
+    await old.server.query('set synchronous_commit = local; create table after_restore ()');
+    old.worker.start();
+    await assertCopied(old, next, wall);
+  });
+
+  step('a standby that was promoted by hand is not ahead: the one with every row takes over', async () => {
+    const [old, whole, promoted] = await settled();
+    await promoted.worker.stop();
+    await promoted.server.query('select pg_promote()');
+    await promoted.server.query(
+      `set synchronous_commit = local; create table own_rows as select generate_series(1, 100000)`,
+    );
+    await untilMoreAcknowledged(10);
+    const [since, wall] = [performance.now(), Date.now()];
+    await losePower(old);
+    assert.deepEqual(
+      (await registryOf(whole)).syncMembers.toSorted(),
+      [whole.name, promoted.name].toSorted(),
+    );
+    promoted.worker.start();
+    await until('it is a fenced standby', () => reasonsOf(promoted, wall).includes('standby-connected'));
+    const explained = await pgkeeper(['explain', '-d', whole.server.conninfo()]);
+    assert.doesNotMatch(
+      explained.out,
+      new RegExp(`${promoted.name} would be promoted|failover ${promoted.name}`),
+    );
+
+    await until('the other standby is promoted', () => reasonsOf(whole, wall).includes('promoted'), 20_000);
+    // Without the old master, commits wait half a minute for the fresh copy of the only standby to begin.
+    if (!everything) old.worker.start();
+    const next = await three.untilTakenOver(old, since);
+    assert.equal(next.name, whole.name);
+    await three.assertNothingLost(next);
+    if (everything) old.worker.start();
+    await three.cluster.untilSettled(next.name);
+  });
+
+  step(
+    'max_connections is raised on the master only: the standbys raise theirs, and one takes over',
+    async () => {
+      const [old, ...standbys] = await settled();
+      await old.server.changeSettings({ max_connections: '150', max_locks_per_transaction: '80' });
+      await old.server.restart();
+      for (const { name, server } of standbys)
+        await until(`replay pauses on ${name}`, async () => {
+          const [row] = await server.look<{ paused: boolean }>('select pg_is_wal_replay_paused() as paused');
+          return row?.paused;
+        });
+      await three.untilWriting();
+      const wall = Date.now();
+
+      const next = await three.crash(old);
+      await three.assertNothingLost(next);
+      await three.cluster.untilSettled(next.name);
+      for (const node of standbys) {
+        const limits = await node.server.query(
+          `select current_setting('max_connections') as connections, current_setting('max_locks_per_transaction') as locks`,
+        );
+        assert.deepEqual(limits, [{ connections: '150', locks: '80' }]);
+        assert.ok(reasonsOf(node, wall).includes('limits-raised'), node.name);
+      }
+    },
+  );
+});

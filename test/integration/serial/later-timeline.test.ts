@@ -1,0 +1,127 @@
+/** Standbys that do not start again: which of the later timelines they know are their own. */
+import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { bareControl } from '../../../src/process/bare-control.js';
+import { setLaterTimelinesAside } from '../../../src/process/start-traces.js';
+import { makeTestFolder } from '../../../src/testbed/cluster.js';
+import { freePort } from '../../../src/testbed/free-port.js';
+import { TestServer } from '../../../src/testbed/server.js';
+import { until } from '../../../src/testbed/until.js';
+import { installation } from '../../support/failover-cluster.js';
+import { SafetyViolation } from '../../support/safety.js';
+
+/** n1, and n2 and n3 that stream from it. */
+class ThreeServers {
+  readonly #folder = makeTestFolder();
+  readonly #servers: TestServer[] = [];
+
+  async create(): Promise<void> {
+    const first = await this.#add('n1');
+    await first.initialise();
+    await first.start();
+    for (const name of ['n2', 'n3']) {
+      const standby = await this.#add(name);
+      await standby.copyOf(first, 'postgres');
+      await standby.becomeStandbyOf(first, 'postgres');
+      await standby.start();
+    }
+    await until('both stream', async () => (await this.streaming(first)) === 2);
+  }
+
+  async #add(name: string): Promise<TestServer> {
+    const port = await freePort('127.0.0.1');
+    const made = new TestServer({
+      name,
+      folder: this.#folder,
+      host: '127.0.0.1',
+      port,
+      installation,
+      settings: {},
+    });
+    this.#servers.push(made);
+    return made;
+  }
+
+  get all(): readonly [TestServer, TestServer, TestServer] {
+    const [first, second, third] = this.#servers;
+    assert.ok(first !== undefined && second !== undefined && third !== undefined);
+    return [first, second, third];
+  }
+
+  async streaming(server: TestServer): Promise<number> {
+    const sql = `select count(*)::int as count from pg_stat_replication where state = 'streaming'`;
+    return (await server.query<{ count: number }>(sql))[0]?.count ?? 0;
+  }
+
+  async remove(): Promise<void> {
+    for (const each of this.#servers) await each.remove();
+    rmSync(this.#folder, { recursive: true, force: true });
+  }
+}
+
+describe('a standby that was killed soon after its master changed', { concurrency: false }, () => {
+  const servers = new ThreeServers();
+  before(() => servers.create());
+  after(() => servers.remove());
+
+  test('keeps the timeline that it has acknowledged rows on, whatever else keeps it from starting', async () => {
+    const [first, second, third] = servers.all;
+    await first.query('create table rows (id int)');
+    await first.query('checkpoint');
+    await until('they have it', async () => {
+      const rows = await first.query(
+        'select from pg_stat_replication where replay_lsn >= pg_current_wal_flush_lsn()',
+      );
+      return rows.length === 2;
+    });
+    first.kill();
+    await second.query('select pg_promote()');
+    await third.follow(second);
+    await second.query(`alter system set synchronous_standby_names = 'n3'`);
+    await second.query('select pg_reload_conf()');
+    await until('it streams', async () => (await servers.streaming(second)) === 1);
+    await second.query('insert into rows select generate_series(1, 1000)');
+    third.kill();
+    await until('it is dead', () => !third.isRunning());
+    // As after a start that failed because the port was taken, say.
+    assert.equal(setLaterTimelinesAside(third.dataDirectory), null);
+    await bareControl(() => third.dataDirectory).start(60_000, 'standby');
+    await until('it has the rows', async () => {
+      const [row] = await third.query<{ count: number }>('select count(*)::int as count from rows');
+      return row?.count === 1000;
+    }).catch((cause: unknown) => {
+      throw new SafetyViolation('n3 lacks the rows that it has acknowledged', { cause });
+    });
+  });
+});
+
+describe('a standby with the history file of a master that branched off before', {
+  concurrency: false,
+}, () => {
+  const servers = new ThreeServers();
+  before(() => servers.create());
+  after(() => servers.remove());
+
+  test('is started all the same, on its own timeline', async () => {
+    const [first, second, third] = servers.all;
+    await second.query('select pg_promote()');
+    await first.query('create table more as select generate_series(1, 10000) as g');
+    await until('the third has it', async () => {
+      const rows = await third.query<{ has: boolean }>(`select to_regclass('more') is not null as has`);
+      return rows[0]?.has === true;
+    });
+    // Not until it streams: it cannot.
+    await third.query(`alter system set primary_conninfo = '${second.conninfo()} application_name=n3'`);
+    await third.query('select pg_reload_conf()');
+    await until('it has the history file', async () => {
+      const rows = await third.query(`select from pg_ls_waldir() where name = '00000002.history'`);
+      return rows.length === 1;
+    });
+    await third.stop();
+    await assert.rejects(third.start());
+    await bareControl(() => third.dataDirectory).start(60_000, 'standby');
+    const [row] = await third.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
+    assert.equal(row?.standby, true);
+  });
+});

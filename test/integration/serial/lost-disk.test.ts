@@ -1,0 +1,66 @@
+/** A master that dies of its disk must be replaced, though nothing can be written there any more. */
+import { spawnSync } from 'node:child_process';
+import { renameSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { serverProcesses } from '../../../src/process/processes.js';
+import type { TestNode } from '../../../src/testbed/cluster.js';
+import { until } from '../../../src/testbed/until.js';
+import { FailoverCluster, failoverTimeMs, syncModes } from '../../support/failover-cluster.js';
+import { everything } from '../../support/part.js';
+
+const mount = (...args: readonly string[]) => spawnSync('mount', args).status === 0;
+
+for (const [mode, syncNames] of everything ? syncModes : syncModes.slice(0, 1)) {
+  describe(`a disk that is lost to its master, ${mode}`, { concurrency: false }, () => {
+    let three: FailoverCluster;
+    before(async () => {
+      three = await FailoverCluster.create({ nodes: 3, syncNames });
+    });
+    after(() => three.remove());
+
+    async function untilReplaced(old: TestNode, since: number): Promise<void> {
+      const isThere = () => three.writer.firstSince(since, old.name);
+      await until('another server takes writes', isThere, 10 * failoverTimeMs);
+    }
+
+    async function untilBack(): Promise<void> {
+      const master = await three.master();
+      await three.cluster.untilSettled(master.name);
+      if (syncNames !== '') await three.assertNothingLost(master);
+    }
+
+    test('read-only, as Linux makes it after an error', async (t) => {
+      const old = await three.master();
+      await three.untilAllVote(old.name);
+      const { dataDirectory } = old.server;
+      if (!mount('--bind', dataDirectory, dataDirectory))
+        return t.skip('only root can make a disk read-only');
+      try {
+        if (!mount('-o', 'remount,bind,ro', dataDirectory))
+          return t.skip('no disk can be made read-only here');
+        const since = performance.now();
+        old.server.kill();
+        await untilReplaced(old, since);
+      } finally {
+        spawnSync('umount', ['-l', dataDirectory]);
+      }
+      await untilBack();
+    });
+
+    test('gone', async () => {
+      const old = await three.master();
+      await three.untilAllVote(old.name);
+      const { dataDirectory } = old.server;
+      const away = `${dataDirectory}.away`;
+      renameSync(dataDirectory, away);
+      try {
+        const since = performance.now();
+        for (const { pid } of serverProcesses(away)) process.kill(pid, 'SIGKILL');
+        await untilReplaced(old, since);
+      } finally {
+        renameSync(away, dataDirectory);
+      }
+      await untilBack();
+    });
+  });
+}

@@ -1,0 +1,45 @@
+/** A host loses power while its server is rewound, and boots without `fence-after-boot`. */
+import assert from 'node:assert/strict';
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { replaceFile } from '../../../src/process/configuration-change.js';
+import { rewindTo } from '../../../src/process/copy/rewind.js';
+import { runProgram } from '../../../src/process/run-command.js';
+import { installation, RegistryServers } from '../../support/registry-servers.js';
+
+const servers = new RegistryServers();
+before(async () => {
+  await servers.create(['n1', 'n2']);
+  await servers.untilStreaming('n2');
+});
+after(() => servers.remove());
+
+test('at no moment of a rewind could the server start as a master', async () => {
+  const [old, next] = [servers.master, servers.get('n2')];
+  await next.query('select pg_promote()');
+  await old.query('create table only_here ()');
+  await old.stop();
+  const { dataDirectory } = old;
+  const signal = join(dataDirectory, 'standby.signal');
+  replaceFile(signal, '');
+  const seen = new Set<boolean>();
+  const looks = setInterval(() => seen.add(existsSync(signal)), 1);
+  const program = join(installation.binDirectory, 'pg_rewind');
+  const outcome = await rewindTo({ source: next.conninfo(), dataDirectory, program }).finally(() =>
+    clearInterval(looks),
+  );
+  assert.equal(outcome.kind, 'rewound');
+  assert.deepEqual([...seen], [true], 'standby.signal is there all the while');
+  assert.ok(statSync(signal).isFile());
+});
+
+test('a server takes the pipe that a rewind has left for its signal', async () => {
+  // A rewound one may need a stream before it takes connections.
+  const server = servers.get('n2');
+  await server.stop();
+  const signal = join(server.dataDirectory, 'standby.signal');
+  await runProgram('mkfifo', [signal], { deadlineMs: 10_000, asOwnerOf: server.dataDirectory });
+  await server.start();
+  assert.deepEqual(await server.query('select pg_is_in_recovery() as standby'), [{ standby: true }]);
+});

@@ -1,0 +1,112 @@
+/** A handover is called off: the server is started as the master it was, unless somebody has started it in between (I28). */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { Disk } from '../../../src/process/disk/disk.js';
+import { LocalServer } from '../../../src/process/own-server.js';
+import { serverProcesses } from '../../../src/process/processes.js';
+import { createServerControl } from '../../../src/process/server-control.js';
+import { until } from '../../../src/testbed/until.js';
+import { installation, RegistryServers } from '../../support/registry-servers.js';
+
+const boundMs = 30_000;
+const servers = new RegistryServers();
+const control = createServerControl({
+  dataDirectory: () => servers.master.dataDirectory,
+  binDirectory: () => installation.binDirectory,
+  startCommand: () => '',
+  stopCommand: () => '',
+});
+before(() => servers.create(['n1']));
+after(() => servers.remove());
+
+async function isStandby(): Promise<boolean> {
+  return (await servers.master.query('select where pg_is_in_recovery()')).length > 0;
+}
+
+async function stopForHandover(): Promise<void> {
+  await (await control.stopCleanly(boundMs)).untilGone(true);
+}
+
+/** The last processes of the server before may be in the way for a moment. */
+const startAgain = () =>
+  until('it starts again', () => servers.master.start().then(() => true), boundMs, 200);
+
+async function assertStaysStandby(): Promise<void> {
+  await assert.rejects(control.start(boundMs, 'master'), /somebody else has started the server/);
+  assert.ok(existsSync(join(servers.master.dataDirectory, 'standby.signal')));
+}
+
+test('a server that nobody has touched is the master again', async () => {
+  await stopForHandover();
+  await control.start(boundMs, 'master');
+  assert.equal(await isStandby(), false);
+});
+
+test('a connection that says nothing does not keep the stopped server from its next start', async () => {
+  const { dataDirectory, port } = servers.master;
+  const processes = () => serverProcesses(dataDirectory);
+  const checkpointer = processes().find(({ title }) => title.includes('checkpointer'));
+  assert.ok(checkpointer !== undefined);
+  // So that the stop lasts until that connection is there.
+  process.kill(checkpointer.pid, 'SIGSTOP');
+  const stopping = control.stopCleanly(boundMs);
+  await until('it is stopping', () => !processes().some(({ title }) => title.includes('walwriter')));
+  const known = new Set(processes().map(({ pid }) => pid));
+  const silent = connect(port, '127.0.0.1').on('error', () => undefined);
+  try {
+    await until('the connection has its process', () => processes().some(({ pid }) => !known.has(pid)));
+    process.kill(checkpointer.pid, 'SIGCONT');
+    const gone = (await stopping).untilGone(true);
+    await until('no process is left', () => processes().length === 0, boundMs);
+    await gone;
+  } finally {
+    silent.destroy();
+  }
+  await control.start(boundMs, 'master');
+});
+
+test('one that was started and promoted since is not, though it shows no recovery any more', async () => {
+  const { master } = servers;
+  const events = new EventEmitter();
+  const own = { nodeName: 'n1', ownConninfo: master.conninfo(), disk: new Disk(master.dataDirectory) };
+  const server = new LocalServer(control, own, (event) => events.emit(event.kind, event));
+  server.stop(boundMs);
+  await once(events, 'server-stopped');
+  await startAgain();
+  await master.query('select pg_promote()');
+  await master.stop();
+  server.start('master');
+  const [started] = await once(events, 'server-started');
+  assert.match(started.detail, /somebody else has started the server/);
+  await master.start();
+});
+
+test('one that a supervisor has started stays a standby, whether it runs, was killed or was stopped', async () => {
+  const { master } = servers;
+  // As a restore leaves it behind: the server would promote itself.
+  await master.changeSettings({ recovery_target_lsn: '0/1', recovery_target_action: 'promote' });
+  await stopForHandover();
+  await master.start();
+  assert.deepEqual(await master.query('show recovery_target_lsn'), [{ recovery_target_lsn: '' }]);
+  assert.equal(await isStandby(), true);
+  await assertStaysStandby();
+  assert.ok(await control.endAllProcesses(boundMs));
+  await assertStaysStandby();
+  await startAgain();
+  await master.stop();
+  await assertStaysStandby();
+});
+
+test('one that its guard has fenced since the stop keeps its signal', async () => {
+  const { master } = servers;
+  await startAgain();
+  await master.query('select pg_promote()');
+  await stopForHandover();
+  control.markFenced(null);
+  await assert.rejects(control.start(boundMs, 'master'), /was fenced/);
+  assert.ok(existsSync(join(master.dataDirectory, 'standby.signal')));
+});

@@ -1,0 +1,160 @@
+/** The look at a server, on a real one, in moments that are hard to meet. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import pg from 'pg';
+import type { Observation } from '../../../src/core/model/types.js';
+import { runCommand } from '../../../src/postgres/commands.js';
+import { operatorLock, operatorLockClass } from '../../../src/postgres/operator-lock.js';
+import type { SessionContext } from '../../../src/postgres/session-context.js';
+import { until } from '../../../src/testbed/until.js';
+import { RegistryServers } from '../../support/registry-servers.js';
+import { contextOf } from '../../support/session-context.js';
+
+describe('a look at a server', { concurrency: false }, () => {
+  const servers = new RegistryServers();
+  before(() => servers.create(['n1', 'n2']));
+  after(() => servers.remove());
+
+  async function workerSession(): Promise<SessionContext> {
+    return contextOf(await servers.master.connect(), {
+      conninfo: servers.master.conninfo(),
+      leaseTtlMs: () => 2000,
+      applicationName: () => 'pgk master:ready n1',
+      schemaKnown: false,
+    });
+  }
+
+  test('finds an operator only in the session of a role that may call the function', async () => {
+    const session = await workerSession();
+    const { host, port } = servers.master;
+    const stranger = new pg.Client({ host, port, user: 'stranger', database: 'template1' });
+    await stranger.connect();
+    try {
+      const word = async () => runCommand(session, { kind: 'read-word' }, 5000);
+      await stranger.query('select pg_advisory_lock($1, $2)', [operatorLockClass, operatorLock.acceptLoss]);
+      assert.deepEqual(await word(), { kind: 'word', acceptLoss: null });
+      await servers.master.query('grant execute on function pgkeeper.failover_here(boolean) to stranger');
+      assert.deepEqual(await word(), { kind: 'word', acceptLoss: true });
+    } finally {
+      await Promise.all([stranger.end(), session.client.end()]);
+    }
+  });
+
+  test('tells of a postgresql.conf that it cannot read', async () => {
+    const session = await workerSession();
+    const file = join(servers.master.dataDirectory, 'postgresql.conf');
+    const whole = readFileSync(file, 'utf8');
+    const wish = async () => runCommand(session, { kind: 'read-wish' }, 5000);
+    try {
+      writeFileSync(file, `${whole}\nsynchronous_standby_names = 'n2'\n`);
+      assert.deepEqual(await wish(), { kind: 'wish', file: 'n2', readable: true, effective: '' });
+      writeFileSync(file, `a line = = like this\n${whole}\nsynchronous_standby_names = 'n2'\n`);
+      assert.deepEqual(await wish(), { kind: 'wish', file: null, readable: false, effective: '' });
+    } finally {
+      writeFileSync(file, whole);
+      await session.client.end();
+    }
+  });
+
+  /** A look at n2 in which that happens after its first statement. */
+  async function lookAround(client: pg.Client, meanwhile: () => Promise<void>): Promise<Observation> {
+    const query = client.query.bind(client) as (asked: unknown) => Promise<pg.QueryResult>;
+    const slowly = async (asked: { readonly name?: string }) => {
+      const answer = await query(asked);
+      if (asked.name === 'progress') await meanwhile();
+      return answer;
+    };
+    const session = contextOf(Object.assign(client, { query: slowly as never }));
+    const answer = await runCommand(session, { kind: 'observe' }, 5000);
+    assert.ok(answer.kind === 'observed');
+    return answer.observation;
+  }
+
+  test('of a standby counts as replayed only what the registry row shows', async () => {
+    const standby = servers.get('n2');
+    const client = await standby.connect();
+    await servers.untilStreaming('n2');
+    const position = async (what: string) => {
+      const [row] = await standby.query<{ at: string }>(`select ${what}::text as at`);
+      return row?.at;
+    };
+    const [received, replayed] = ['pg_last_wal_receive_lsn()', 'pg_last_wal_replay_lsn()'];
+    try {
+      await standby.query('select pg_wal_replay_pause()');
+      const before = await position(replayed);
+      await servers.master.query('create table later ()');
+      await until('it is received', async () => (await position(received)) !== before);
+      // The tables as they are now, and everything is replayed before they are read.
+      await client.query('begin isolation level repeatable read');
+      const look = await lookAround(client, async () => {
+        await standby.query('select pg_wal_replay_resume()');
+        await until('all is replayed', async () => (await position(replayed)) === (await position(received)));
+      });
+      assert.ok(look.replayed < look.received);
+    } finally {
+      await client.end();
+    }
+  });
+
+  test('of a standby tells of no stream that is newer than its positions', async () => {
+    const standby = servers.get('n2');
+    const client = await standby.connect();
+    const receivers = async () => (await standby.query('select from pg_stat_wal_receiver')).length;
+    const [row] = await standby.query<{ now: string }>(`select current_setting('primary_conninfo') as now`);
+    const follow = async (conninfo: string) => {
+      await standby.query(`alter system set primary_conninfo = '${conninfo.replaceAll("'", "''")}'`);
+      await standby.query('select pg_reload_conf()');
+    };
+    try {
+      await follow('');
+      await until('it streams from nobody', async () => (await receivers()) === 0);
+      const look = await lookAround(client, async () => {
+        await follow(row?.now ?? '');
+        await until('it streams', async () => (await receivers()) === 1);
+      });
+      assert.equal(look.walReceiver, null);
+    } finally {
+      await client.end();
+    }
+  });
+
+  test('takes nobody for a worker who only goes by the name of one', async () => {
+    const session = await workerSession();
+    const { host, port } = servers.master;
+    const named = (user: string, name: string) => {
+      const options = { host, port, user, database: 'template1' };
+      return new pg.Client({ ...options, application_name: `pgk master:ready ${name}` });
+    };
+    const clients = [named('stranger', 'n8'), named('postgres', 'n9')];
+    try {
+      for (const client of clients) await client.connect();
+      const answer = await runCommand(session, { kind: 'observe' }, 5000);
+      assert.ok(answer.kind === 'observed');
+      assert.deepEqual(answer.observation.workers.map(({ name }) => name).sort(), ['n1', 'n9']);
+    } finally {
+      await Promise.all([...clients, session.client].map((client) => client.end()));
+    }
+  });
+
+  test('that leaves recovery in the middle of it is repeated, and the session lives on', async () => {
+    const session = await workerSession();
+    const { client } = session;
+    try {
+      // What the end of recovery looks like from within one statement: it began in recovery, and PostgreSQL is out of it.
+      await client.query(`create schema moment;
+        create sequence moment.calls;
+        create function moment.pg_is_in_recovery() returns boolean language sql volatile as $$ select nextval('moment.calls') = 1 $$;
+        set search_path = moment, pg_catalog`);
+      const answer = await runCommand(session, { kind: 'observe' }, 5000);
+      assert.ok(answer.kind === 'observed');
+      assert.equal(answer.observation.inRecovery, false);
+      const [row] = (await client.query<{ calls: string }>('select last_value as calls from moment.calls'))
+        .rows;
+      assert.equal(row?.calls, '2', 'the first look met the end of recovery');
+    } finally {
+      await client.end();
+    }
+  });
+});

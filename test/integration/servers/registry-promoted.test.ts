@@ -1,0 +1,42 @@
+/** A promoted server takes no change of people before the row of its epoch (decision (m)). */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { refusal } from '../../support/refusal.js';
+import { RegistryServers } from '../../support/registry-servers.js';
+
+const servers = new RegistryServers();
+const onPromoted = (statement: string) => servers.get('n2').query(statement);
+const setPriority = (priority: number) => `select pgkeeper.set_priority('n1', ${priority})`;
+const registry = () => onPromoted('select epoch, version, nodes from pgkeeper.cluster_state');
+
+before(async () => {
+  await servers.create(['n1', 'n2']);
+  await servers.untilStreaming('n2');
+  for (const name of ['n1', 'n2']) await servers.add(name, servers.get(name).conninfo());
+  await servers.untilStreaming('n2');
+  await onPromoted('select pg_promote()');
+});
+after(() => servers.remove());
+
+test('functions and statements by hand are refused, and nothing of them is stored', async () => {
+  const earlier = await registry();
+  for (const change of [
+    setPriority(5),
+    `update pgkeeper.node_info set conninfo = conninfo || ' sslmode=disable'`,
+  ])
+    assert.match((await refusal(onPromoted(change))).message, /is not the master yet/);
+  assert.deepEqual(await registry(), earlier);
+});
+
+test('the setting that the refusal names lets its session through', async () => {
+  const earlier = await registry();
+  await onPromoted(`set pg_keeper.edit_promoted = on; ${setPriority(6)}`);
+  assert.notDeepEqual(await registry(), earlier);
+});
+
+test('the worker writes its row, and from then on people do', async () => {
+  await refusal(onPromoted(setPriority(7)));
+  await onPromoted(`set application_name = 'pgk standby:electing n2';
+    update pgkeeper.cluster_state set epoch = 2, promotions = promotions || '{"timeline": 2, "id": "x"}'`);
+  await onPromoted(setPriority(7));
+});

@@ -1,0 +1,283 @@
+/**
+ * The vote's session on real servers, without workers: what of the protocol's rules is in statements, not in decisions. The
+ * schedules A9, A12, B6, B7, B8 and B10 of the protocol's review.
+ */
+import assert from 'node:assert/strict';
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, afterEach, before, describe, test } from 'node:test';
+import type pg from 'pg';
+import { lendWord } from '../../../src/cli/commands/failover.js';
+import { resumeLockClass } from '../../../src/postgres/operator-lock.js';
+import { until } from '../../../src/testbed/until.js';
+import { RegistryServers } from '../../support/registry-servers.js';
+import { VoteSession } from '../../support/vote-session.js';
+
+const servers = new RegistryServers();
+const conninfo = (name: string) => servers.get(name).conninfo();
+const open: VoteSession[] = [];
+const clients: pg.Client[] = [];
+
+async function sessionTo(name: string, worker: string, database = 'postgres', ttlMs?: number) {
+  const session = await new VoteSession(worker, ttlMs).opened(conninfo(name), database);
+  open.push(session);
+  return session;
+}
+
+async function clientOf(name: string, user = 'postgres'): Promise<pg.Client> {
+  const client = await servers.get(name).connect(user);
+  clients.push(client);
+  return client;
+}
+
+async function lockCount(name: string): Promise<number | undefined> {
+  const [row] = await servers
+    .get(name)
+    .query<{ locks: number }>(`select count(*)::int as locks from pg_locks where locktype = 'advisory'`);
+  return row?.locks;
+}
+
+before(async () => {
+  await servers.create(['n1', 'n2']);
+  await servers.add('n1', conninfo('n1'));
+  await servers.untilStreaming('n2');
+  await servers.add('n2', conninfo('n2'));
+  await servers.master.query('create database other');
+});
+afterEach(async () => {
+  for (const session of open.splice(0)) await session.end();
+  for (const client of clients.splice(0)) await client.end().catch(() => undefined);
+});
+after(() => servers.remove());
+
+describe('a vote', { concurrency: false }, () => {
+  test('of one server has one holder, whatever database it is asked for in (A9)', async () => {
+    const holder = await sessionTo('n1', 'n1');
+    const elsewhere = await sessionTo('n1', 'n2', 'other');
+    assert.equal(await holder.isGranted(), true);
+    assert.equal(await elsewhere.isGranted(), false);
+    assert.equal(await lockCount('n1'), 1, 'what was not granted is given back');
+    await holder.answer({ kind: 'release', resigns: false, noticeTo: null });
+    assert.equal(await elsewhere.isGranted(), true);
+    assert.equal(await holder.isGranted(), false);
+  });
+
+  test('is given back whole, however often it was taken (B8)', async () => {
+    const first = await sessionTo('n1', 'n1');
+    const second = await sessionTo('n1', 'n2');
+    for (let i = 0; i < 3; i++) assert.equal(await first.isGranted(), true);
+    await first.answer({ kind: 'release', resigns: false, noticeTo: null });
+    assert.equal(await lockCount('n1'), 0);
+    assert.equal(await second.isGranted(), true);
+  });
+
+  test('ends with its session at any error (B8)', async () => {
+    const first = await sessionTo('n1', 'n1');
+    const second = await sessionTo('n1', 'n2');
+    assert.equal(await first.isGranted(), true);
+    const event = await first.ask({ kind: 'follow', conninfo: 'host=nowhere' });
+    assert.equal(event.kind, 'session-lost', 'a master follows nobody');
+    await until('its lock is gone', async () => (await lockCount('n1')) === 0);
+    assert.equal(await second.isGranted(), true);
+  });
+
+  test('ends when its holder is silent for the lease, and no sooner by the settings of the server (A12)', async () => {
+    await servers.master.changeSettings({ idle_session_timeout: '300ms', tcp_user_timeout: '300ms' });
+    const ttlMs = 2000;
+    const first = await sessionTo('n1', 'n1', 'postgres', ttlMs);
+    const second = await sessionTo('n1', 'n2', 'postgres', ttlMs);
+    // Longer than the server would bear it: neither has a vote yet.
+    await servers.master.query('select pg_sleep(1)');
+    assert.equal(await first.isGranted(), true);
+    const began = performance.now();
+    await until('the lock is free', () => second.isGranted(), 30_000, 50);
+    // The server's timer began before the answer to the vote was here.
+    const freeMs = performance.now() - began;
+    assert.ok(freeMs > ttlMs - 100, `free after ${freeMs} ms`);
+    await servers.master.changeSettings({ idle_session_timeout: '0', tcp_user_timeout: '0' });
+  });
+
+  test('is not given while something else is in force than its files say (I5)', async () => {
+    const server = servers.get('n2');
+    const session = await sessionTo('n2', 'n1');
+    const inForce = async () => {
+      const [row] = await server.query<{ now: string }>(`select current_setting('primary_conninfo') as now`);
+      return row?.now ?? '';
+    };
+    const before = await inForce();
+    const setTo = (text: string) => server.query(`alter system set primary_conninfo = '${text}'`);
+    await setTo('host=nowhere');
+    assert.equal(await session.isGranted(), false);
+    await until('the server has reloaded', () => session.isGranted());
+    await session.answer({ kind: 'release', resigns: false, noticeTo: null });
+    // What can never come into force is no reason.
+    await setTo(before);
+    await server.query('select pg_reload_conf()');
+    await until('the server has reloaded', async () => (await inForce()) === before);
+    appendFileSync(join(server.dataDirectory, 'testbed.conf'), 'no line of a configuration\n');
+    await setTo('host=nowhere');
+    assert.equal(await session.isGranted(), true);
+    await setTo(before);
+    await server.writeSettings();
+  });
+
+  test('is had only when the sessions that its worker has left behind are gone, and those of others stay (I21)', async () => {
+    const [lost, other] = [await sessionTo('n1', 'n2'), await sessionTo('n1', 'n22')];
+    const next = await sessionTo('n1', 'n2');
+    assert.equal(await next.isGranted(), false);
+    await until('it has the vote', () => next.isGranted());
+    assert.equal((await lost.ask({ kind: 'renew' })).kind, 'session-lost');
+    assert.deepEqual(await other.answer({ kind: 'renew' }), { kind: 'renewed' });
+  });
+
+  test('shows as used just now where the server does not track activities (I21)', async () => {
+    await servers.master.changeSettings({ track_activities: 'off' });
+    await until('new sessions go by it', async () => {
+      const rows = await servers.master.query(`select where current_setting('track_activities') = 'off'`);
+      return rows.length > 0;
+    });
+    const [holder, other] = [await sessionTo('n1', 'n1'), await sessionTo('n1', 'n2')];
+    await servers.master.query('select pg_sleep(0.3)');
+    assert.equal(await holder.isGranted(), true);
+    const look = await other.answer({ kind: 'observe' });
+    await servers.master.changeSettings({ track_activities: 'on' });
+    assert.ok(look.kind === 'observed');
+    const silent = look.observation.workers.filter(({ silentMs }) => silentMs >= 300).map(({ name }) => name);
+    assert.deepEqual([silent, look.observation.workers.length], [['n2'], 2]);
+  });
+
+  test('can be had on a server that is full (B10)', async () => {
+    for (;;) {
+      try {
+        await clientOf('n1', 'stranger');
+      } catch (error) {
+        assert.match(String(error), /remaining connection slots are reserved|too many clients/);
+        break;
+      }
+    }
+    const session = await sessionTo('n1', 'n2');
+    assert.equal(await session.isGranted(), true);
+    // The rest of the connections, those kept for superusers, are gone as well: a hold cannot be proven, and the vote stays.
+    const taken = /too many clients|reserved for/;
+    await assert.rejects(async () => {
+      for (;;) await clientOf('n1');
+    }, taken);
+    const proof = await session.answer({ kind: 'prove-hold' });
+    assert.ok(proof.kind === 'proven' && !proof.proven);
+    assert.match(proof.detail, taken);
+    assert.equal((await session.answer({ kind: 'renew' })).kind, 'renewed');
+  });
+});
+
+async function versionHere(): Promise<number> {
+  const [row] = await servers
+    .get('n2')
+    .query<{ version: string }>('select version from pgkeeper.cluster_state');
+  return Number(row?.version);
+}
+
+async function pause(on: boolean): Promise<void> {
+  const before = await versionHere();
+  await servers.master.query('update pgkeeper.cluster_plan set pause = $1', [on ? 'on' : 'off']);
+  await until('it is replayed', async () => (await versionHere()) > before);
+}
+
+test("an operator's word on a pause means that one, however long the session stays open", async () => {
+  const session = await sessionTo('n2', 'n2');
+  const isOverruled = async () => {
+    const look = await session.answer({ kind: 'observe' });
+    assert.ok(look.kind === 'observed');
+    return look.observation.overruled;
+  };
+  await pause(true);
+  const operator = await clientOf('n2');
+  await operator.query('select pg_advisory_lock_shared($1, $2)', [resumeLockClass, await versionHere()]);
+  assert.equal(await isOverruled(), true);
+  await pause(false);
+  await pause(true);
+  assert.equal(await isOverruled(), false);
+  await pause(false);
+});
+
+test('for a promotion clients at work are ended, but no idle one, and no operator by whose word it happens', async () => {
+  const [busy, idle] = [await clientOf('n2'), await clientOf('n2')];
+  const [failover, resume] = [await clientOf('n2'), await clientOf('n2')];
+  for (const client of [busy, failover, resume]) await client.query('begin');
+  await failover.query('select pgkeeper.failover_here()');
+  await resume.query('select pg_advisory_lock_shared($1, 1)', [resumeLockClass]);
+  const session = await sessionTo('n2', 'n2');
+  await session.answer({ kind: 'end-sessions' });
+  await assert.rejects(busy.query('select'));
+  for (const client of [idle, failover, resume]) await client.query('select');
+});
+
+test('the word of a failover ends no pause of a row that is newer than what the operator was told (I29)', async () => {
+  const word = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
+  await assert.rejects(lendWord(await clientOf('n2'), word), /has changed meanwhile/);
+  assert.equal(await lockCount('n2'), 0);
+});
+
+test('who accepts a loss in psql is warned of the master, in a pause alone', async () => {
+  const operator = await clientOf('n2');
+  const warnings: unknown[] = [];
+  operator.on('notice', ({ severity, message }) => severity === 'WARNING' && warnings.push(message));
+  await pause(true);
+  await operator.query('select pgkeeper.failover_here(false)');
+  await operator.query('select pgkeeper.failover_here(true)');
+  await pause(false);
+  await operator.query('select pgkeeper.failover_here(true)');
+  assert.equal(warnings.length, 1);
+  assert.match(String(warnings[0]), /nobody has fenced the master/);
+});
+
+describe('a standby whose master is gone', { concurrency: false }, () => {
+  test('shows its registry while its dead master holds a table of it locked (B7)', async () => {
+    const locker = await clientOf('n1');
+    await locker.query('begin; lock table pgkeeper.node_info, pgkeeper.events in access exclusive mode');
+    await servers.master.query('checkpoint');
+    await until('the lock is replayed', async () => {
+      const rows = await servers
+        .get('n2')
+        .query(`select from pg_locks where mode = 'AccessExclusiveLock' and locktype = 'relation'`);
+      return rows.length > 0;
+    });
+    servers.master.kill();
+    const session = await sessionTo('n2', 'n2');
+    const look = await session.answer({ kind: 'observe' });
+    assert.equal(look.kind === 'observed' && look.observation.registry?.master, 'n1');
+    assert.equal(await session.isGranted(), true);
+  });
+
+  test('is promoted though an old query holds up its replay (B6)', async () => {
+    // A killed postmaster is in the way until somebody has taken notice of its end.
+    await until('the master is up again', () => servers.master.start().then(() => true), 30_000, 200);
+    await servers.master.query('create table t as select generate_series(1, 1000) as i');
+    await servers.untilStreaming('n2');
+    await servers.get('n2').changeSettings({ max_standby_streaming_delay: '-1' });
+    const reader = await clientOf('n2');
+    await reader.query('begin isolation level repeatable read; select count(*) from t');
+    await servers.master.query('delete from t');
+    await servers.master.query('vacuum t');
+    const isBehind = async () => {
+      const [row] = await servers
+        .get('n2')
+        .query<{ behind: boolean }>('select pg_last_wal_replay_lsn() < pg_last_wal_receive_lsn() as behind');
+      return row?.behind;
+    };
+    await until('replay waits for the query', isBehind);
+    servers.master.kill();
+    assert.equal(await isBehind(), true);
+    const session = await sessionTo('n2', 'n2');
+    await session.answer({ kind: 'end-sessions' });
+    await session.answer({
+      kind: 'promote',
+      conninfo: 'fallback_application_name=pgkeeper:2',
+      names: null,
+    });
+    const look = () => session.answer({ kind: 'observe', wait: { kind: 'writable' } });
+    await until('it is writable', async () => {
+      const answer = await look();
+      return answer.kind === 'observed' && !answer.observation.inRecovery;
+    });
+  });
+});

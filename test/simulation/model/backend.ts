@@ -1,0 +1,318 @@
+/**
+ * What a worker's commands do on a modelled server, statement by statement, as src/postgres does it. Each `yield null` is
+ * an answered statement (the next one comes over the network), each `yield ms` a wait inside a statement.
+ */
+import type { Awaited, Command, SyncRow } from '../../../src/core/model/effects.js';
+import type { Answer } from '../../../src/core/model/events.js';
+import { openRequest } from '../../../src/core/model/plan.js';
+import { compareRegistry, holdNames, type Registry } from '../../../src/core/model/types.js';
+import { lockTimeoutMs } from '../../../src/postgres/voter-sessions.js';
+import { commit, notifies, StatementFailure } from './committing.js';
+import { namesOf } from './configuration.js';
+import type { Host } from './host.js';
+import { withOpenRequest, withPause, withRequest } from './planned-work.js';
+import { lookAt, meetsLock, toLsn } from './poll.js';
+import { promote } from './promotion.js';
+import type { Server } from './server.js';
+import type { Session } from './session.js';
+import { shapedRow } from './shapes.js';
+import { release, tryVote } from './vote.js';
+
+export interface BackendContext {
+  /** Whose worker asks. */
+  readonly host: Host;
+  readonly deadlineMs: number;
+}
+
+type Steps = Generator<number | null, Answer>;
+
+const done: Answer = { kind: 'done' };
+
+/** Commands that are one statement; null = it takes more. */
+export function answerAtOnce(session: Session, command: Command, host: Host): Answer | null {
+  if (command.kind === 'renew') return { kind: 'renewed' };
+  if (command.kind === 'observe' && command.wait === undefined && !meetsLock(session, host))
+    return { kind: 'observed', observation: lookAt(session) };
+  return null;
+}
+
+export function* runCommand(session: Session, command: Command, context: BackendContext): Steps {
+  const { server } = session;
+  switch (command.kind) {
+    case 'observe':
+      if (meetsLock(session, context.host)) {
+        yield lockTimeoutMs(context.host.settings.leaseTtlMs);
+        throw new StatementFailure('speaks', 'canceling statement due to lock timeout');
+      }
+      if (command.wait !== undefined) yield* waitFor(session, command.wait);
+      return { kind: 'observed', observation: lookAt(session) };
+    case 'renew':
+      return { kind: 'renewed' };
+    case 'try-vote':
+      return yield* tryVote(session, context.host, command.nodes);
+    case 'release':
+      yield* release(session, command.resigns, command.noticeTo);
+      return { kind: 'released', hasNotice: command.noticeTo !== null };
+    case 'follow':
+      requireRecovery(server, true);
+      yield null;
+      server.alterSystem({ primaryConninfo: command.conninfo });
+      yield null;
+      server.alterSystem({ shortRetry: true });
+      yield null;
+      server.reload();
+      return done;
+    case 'reset-retry':
+      server.alterSystem({ shortRetry: false });
+      yield null;
+      server.reload();
+      return done;
+    case 'clear-fence':
+      server.alterSystem({ fenced: false });
+      yield null;
+      server.reload();
+      return done;
+    case 'set-names':
+      return yield* setNames(session, command.names, context.deadlineMs);
+    case 'end-sessions':
+      server.endClients(session);
+      return done;
+    case 'resume-replay':
+      requireRecovery(server, true);
+      yield null;
+      server.recovery.paused = false;
+      server.recovery.scheduleReplay();
+      yield null;
+      server.endClients(session);
+      return done;
+    case 'promote':
+      requireRecovery(server, true);
+      yield null;
+      yield* promote(session, command);
+      yield null;
+      return { kind: 'observed', observation: lookAt(session) };
+    case 'prove-hold':
+      return yield* proveHold(session, context.deadlineMs);
+    case 'write-epoch':
+      return yield* write(
+        session,
+        context,
+        (row) => withEpoch(server, row, command, context.host.goesBy ?? context.host.name),
+        command.basis,
+      );
+    case 'write-witness':
+      return yield* keep(session, context, command);
+    case 'write-sync':
+      return yield* write(session, context, (row) => ({ ...row, ...syncColumns(command.sync) }));
+    case 'write-voters':
+      return yield* write(session, context, (row) => ({ ...row, voters: command.voters }));
+    case 'write-flags':
+      return yield* writeFlags(session, context, command.nextMaster, command.syncNames);
+    case 'read-word':
+      return { kind: 'word', acceptLoss: server.operatorWord };
+    case 'write-request':
+      return yield* write(session, context, (row) => withRequest(row, command));
+    case 'end-pause':
+      return yield* write(session, context, (row) => withPause(row, null));
+    case 'find-wal':
+      requireRecovery(server, false);
+      yield null;
+      return { kind: 'wal-found', isThere: command.from >= toLsn(server.recovery.walFrom) };
+    case 'read-wish': {
+      const { userNames } = server.configuration;
+      return {
+        kind: 'wish',
+        file: (userNames === '' && !server.filesSayEmpty) || server.filesAreBroken ? null : userNames,
+        readable: !server.filesAreBroken,
+        effective: namesOf(session.configuration),
+      };
+    }
+    case 'report':
+      requireRecovery(server, false);
+      yield server.diskMs;
+      server.append(200 + 150 * command.events.length);
+      return done;
+  }
+}
+
+function requireRecovery(server: Server, wanted: boolean): void {
+  if (server.inRecovery !== wanted)
+    throw new StatementFailure('speaks', wanted ? 'no longer in recovery' : 'in recovery');
+}
+
+/** A cheap question asked again and again for a tenth of a second at most. */
+function* waitFor(session: Session, wait: Awaited): Generator<number | null, void> {
+  const { server } = session;
+  const { world } = server.around;
+  const until = world.now + 100;
+  for (
+    let pauseMs = 2;
+    world.now < until && !isReached(server, wait);
+    pauseMs = Math.min(20, pauseMs * 1.5)
+  ) {
+    yield pauseMs;
+    yield null;
+  }
+}
+
+function isReached(server: Server, wait: Awaited): boolean {
+  switch (wait.kind) {
+    case 'writable':
+      return !server.inRecovery;
+    case 'streaming':
+      return server.recovery.receiver?.sender != null && server.recovery.receiver.host === wait.host;
+    case 'flushed':
+      return (
+        server.senders.filter((sender) => BigInt(Math.round(sender.flushed)) >= wait.lsn).length >= wait.count
+      );
+  }
+}
+
+function* setNames(session: Session, names: string | null, deadlineMs: number): Steps {
+  const { server } = session;
+  const { world } = server.around;
+  server.alterSystem({ autoNames: names });
+  yield null;
+  server.reload();
+  if (names === null) return done;
+  const until = world.now + deadlineMs / 2;
+  for (let pauseMs = 2; ; pauseMs = Math.min(50, pauseMs * 2)) {
+    yield null;
+    if (namesOf(session.configuration) === names) return done;
+    if (world.now > until) {
+      if (server.endsForNames) throw new StatementFailure('speaks', 'the names did not take effect');
+      return { kind: 'busy', detail: 'the names did not take effect' };
+    }
+    yield pauseMs;
+  }
+}
+
+/** The last answered statement was the commit: from then on it is flushed here. */
+function* write(
+  session: Session,
+  context: BackendContext,
+  change: (row: Registry) => Registry,
+  basis: Registry | null = null,
+): Steps {
+  const { server } = session;
+  requireRecovery(server, false);
+  yield null;
+  if (server.row === null) throw new StatementFailure('speaks', 'the registry row is empty');
+  if (server.recovery.registryIsLocked) {
+    yield lockTimeoutMs(context.host.settings.leaseTtlMs);
+    if (basis === null) return { kind: 'busy' };
+    throw new StatementFailure('speaks', 'canceling statement due to lock timeout');
+  }
+  const isNotifying = notifies(session);
+  yield null;
+  const writeNow = () => {
+    const before = server.row;
+    if (before === null) throw new StatementFailure('speaks', 'the registry row is empty');
+    const after = change(before);
+    const next = after === before ? before : shapedRow({ ...after, version: after.version + 1 });
+    if (next.epoch < before.epoch) throw new StatementFailure('speaks', 'cluster_state moves forward only');
+    const takenOver = basis !== null && compareRegistry(basis, before) > 0 ? basis : null;
+    if (next !== before) server.writeRow(next, takenOver);
+    return next;
+  };
+  const row = yield* commit(session, context.host.settings.leaseTtlMs, writeNow, isNotifying);
+  yield null;
+  return { kind: 'written', lsn: toLsn(server.end), registry: row };
+}
+
+function syncColumns(sync: SyncRow) {
+  return { syncWish: sync.wish, syncMembers: sync.members, syncNeeded: sync.needed, syncWished: sync.wished };
+}
+
+function withEpoch(
+  server: Server,
+  row: Registry,
+  command: Extract<Command, { kind: 'write-epoch' }>,
+  master: string,
+): Registry {
+  const isNew = command.promoted || row.promotions.at(-1)?.timeline !== server.branch.tli;
+  const promotionId = isNew ? `promotion ${server.branch.id} ${server.end}` : row.promotionId;
+  const promotions =
+    isNew && promotionId !== null
+      ? [
+          ...row.promotions,
+          {
+            timeline: server.branch.tli,
+            id: promotionId,
+            ...(command.promoted ? { epoch: command.epoch } : {}),
+          },
+        ]
+      : row.promotions;
+  const { epoch, basis } = command;
+  // What a witness alone knew is taken over, as in src/postgres/write-epoch.ts.
+  const newer = compareRegistry(basis, row) > 0;
+  const known = newer
+    ? { version: Math.max(row.version, basis.version), voters: basis.voters, nodes: basis.nodes }
+    : {};
+  const next = { ...row, ...known, epoch, master, promotionId, promotions, ...syncColumns(command.sync) };
+  return withOpenRequest(next, openRequest(row));
+}
+
+/** is_nextmaster and is_sync live in node_info; a change of them raises the version. */
+function* writeFlags(
+  session: Session,
+  context: BackendContext,
+  next: string | null,
+  names: readonly string[],
+): Steps {
+  const { server } = session;
+  const text = `${next ?? ''}/${names.join(',')}`;
+  const same = server.around.flags.get(server.branch) === text;
+  return yield* write(session, context, (row) => {
+    if (same) return row;
+    server.around.flags.set(server.branch, text);
+    return { ...row };
+  });
+}
+
+function* proveHold(session: Session, deadlineMs: number): Steps {
+  const { server } = session;
+  const { world } = server.around;
+  const until = world.now + deadlineMs * 0.7;
+  const not = (detail: string): Answer => ({ kind: 'proven', proven: false, detail });
+  yield world.random.tail(6, 60);
+  if (namesOf(server.postmasterConfiguration) !== holdNames)
+    return not('the postmaster has not reloaded yet');
+  if (server.inRecovery) throw new StatementFailure('speaks', 'in recovery');
+  const marker = server.append(60);
+  if (!server.waitingOn) return not('the marker commit did not wait');
+  for (let pauseMs = 3; ; pauseMs = Math.min(100, pauseMs * 2)) {
+    if (server.released >= marker || !server.waitingOn) return not('the marker commit did not wait');
+    const counting = server.senders.filter((sender) => sender.priority > 0).length;
+    if (counting === 0) return { kind: 'proven', proven: true, detail: 'marker waits, no walsender counts' };
+    if (world.now > until) return not(`${counting} walsenders still count`);
+    yield pauseMs;
+  }
+}
+
+/** The newer of what is there and what is given, flushed before the answer. */
+function* keep(
+  session: Session,
+  context: BackendContext,
+  command: Extract<Command, { kind: 'write-witness' }>,
+): Steps {
+  const { server, token } = session;
+  yield null;
+  const { registry } = command;
+  const isNewer = yield* commit(session, context.host.settings.leaseTtlMs, () => {
+    const before = server.kept.get(token) ?? { registry: null, ballot: 0 };
+    const isNew =
+      registry !== null &&
+      (server.movesBack || before.registry === null || compareRegistry(registry, before.registry) > 0);
+    const ballot =
+      command.leftOver === before.ballot ? command.ballot : Math.max(before.ballot, command.ballot);
+    server.kept.set(token, { registry: isNew ? registry : before.registry, ballot });
+    return isNew;
+  });
+  if (isNewer && registry !== null) {
+    server.say(`keeps row (epoch ${registry.epoch}, version ${registry.version})`);
+    server.around.watcher.kept(server, registry);
+  }
+  yield null;
+  return { kind: 'observed', observation: lookAt(session) };
+}

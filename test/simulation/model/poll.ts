@@ -1,0 +1,110 @@
+/** One look of a worker at a modelled server, as src/postgres/observation.ts and witness.ts take it. */
+
+import type { Lsn } from '../../../src/core/formats/lsn.js';
+import { ballotOf } from '../../../src/core/history/ballot.js';
+import type { Observation, Registry, WorkerTrace } from '../../../src/core/model/types.js';
+import { namesOf } from './configuration.js';
+import type { Host } from './host.js';
+import type { Server } from './server.js';
+import type { Session } from './session.js';
+import { endOfTimeline } from './wal.js';
+
+const lsns = new Map<number, Lsn>();
+
+export function toLsn(position: number): Lsn {
+  let lsn = lsns.get(position);
+  if (lsn === undefined) {
+    if (lsns.size > 20_000) lsns.clear();
+    lsn = BigInt(Math.round(position)) as Lsn;
+    lsns.set(position, lsn);
+  }
+  return lsn;
+}
+
+/** A look reads cluster_state alone, which no migration locks. */
+export function meetsLock({ server }: Session, { mistakes }: Host): boolean {
+  return server.recovery.nodeInfoIsLocked && server.inRecovery && mistakes.has('looks-read-node-info');
+}
+
+export function lookAt(session: Session): Observation {
+  const { server } = session;
+  if (server.kind === 'node')
+    return observe(session, server.row, ballotOf(session.configuration.primaryConninfo), '');
+  const kept = server.kept.get(session.token);
+  return observe(session, kept?.registry ?? null, kept?.ballot ?? 0, server.address);
+}
+
+function tracesOf(server: Server): readonly WorkerTrace[] {
+  const traces: WorkerTrace[] = [];
+  for (const { kind, owner, shownAs, idleSince, bornAt, locked, fenced } of server.sessions) {
+    if (kind !== 'worker') continue;
+    const untrackedMs = locked ? 0 : server.clock.ageMs(bornAt);
+    const silentMs = server.tracksActivity ? server.clock.ageMs(idleSince) : untrackedMs;
+    traces.push({ name: shownAs ?? owner, silentMs, fenced });
+  }
+  return traces;
+}
+
+/** As the history file has it. */
+function forkPointOf({ branch, end }: Server, registry: Registry | null): Lsn | undefined {
+  const parent = registry?.promotions.at(-1)?.timeline;
+  const position = parent === undefined || parent >= branch.tli ? null : endOfTimeline(branch, end, parent);
+  return position === null ? undefined : toLsn(position);
+}
+
+/** Always the same keys in the same order: the core reads these objects more than anything else. */
+function observe(session: Session, registry: Registry | null, ballot: number, address: string): Observation {
+  const { server } = session;
+  const { configuration } = session;
+  const { receiver } = server.recovery;
+  const streams = receiver !== null && receiver.sender !== null;
+  const received = server.inRecovery
+    ? server.recovery.receiverRan
+      ? server.end
+      : server.recovery.replayed
+    : server.end;
+  return {
+    systemIdentifier: server.systemIdentifier,
+    nodeName: server.kind === 'node' ? (server.nodeName ?? server.name) : null,
+    inRecovery: server.inRecovery,
+    timeline: server.branch.tli + (server.inRecovery ? server.recovery.nextFile : 0),
+    received: toLsn(received),
+    replayed: toLsn(server.inRecovery ? server.recovery.replayed : server.end),
+    readToEnd: !server.inRecovery || server.recovery.receiverRan || server.recovery.atEnd,
+    replayPaused: server.recovery.paused,
+    waitsForWal: server.inRecovery && server.recovery.atEnd && server.recovery.replayed >= server.end,
+    replayHeldUp: server.recovery.paused || (server.inRecovery && server.readsWalMs !== null),
+    readsArchive: server.recovery.readsArchive,
+    walReceiver: streams
+      ? {
+          status: 'streaming',
+          host: receiver.host,
+          port: 5432,
+          lastMessageAgeMs: server.clock.ageMs(receiver.lastMessageAt),
+        }
+      : null,
+    primaryConninfo: configuration.primaryConninfo,
+    ballot,
+    address,
+    names: namesOf(configuration),
+    fenced: configuration.fenced,
+    diverged: configuration.diverged === true,
+    forkedAt: forkPointOf(server, registry),
+    startedAt: Math.round(server.postmasterAt),
+    birthAgeMs: server.clock.ageMs(server.bornAt),
+    priority: configuration.priority,
+    leaseTtlMs: server.machine.shownLeaseTtlMs,
+    replication: server.senders.map((sender) => ({
+      name: sender.name,
+      state: sender.state,
+      sentLsn: toLsn(sender.sent),
+      flushLsn: sender.flushed > 0 ? toLsn(sender.flushed) : null,
+      replayLsn: null,
+      priority: sender.priority,
+    })),
+    workers: tracesOf(server),
+    registry,
+    retryOverride: configuration.shortRetry,
+    overruled: server.inRecovery && server.overruled !== null && server.overruled === server.row?.version,
+  };
+}

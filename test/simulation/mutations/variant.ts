@@ -1,0 +1,50 @@
+/** Which core runs in which clusters: the real one as the seed says, or a mutation, or the real one where a mutation would show. */
+import { Worker } from '../../../src/worker/worker.js';
+import { underStorms } from '../faults/storm-plan.js';
+import type { RunOptions } from '../runs/run.js';
+import { mutatedCore } from './mutated-core.js';
+import { mutationNamed, optionsFor, replacementsOf } from './mutations.js';
+
+export interface Variant {
+  /** Part of a mutation's name; null = none. */
+  readonly mutation: string | null;
+  readonly like: string | null;
+  /** Under storms in the place of other faults. */
+  readonly storms: boolean;
+}
+
+export interface Prepared {
+  optionsOf(seed: number): RunOptions;
+  remove(): void;
+}
+
+export async function prepare({ mutation, like, storms }: Variant): Promise<Prepared> {
+  const model = mutation ?? like;
+  const found = model === null ? null : mutationNamed(model);
+  const mutated = mutation === null || found === null ? null : await mutatedCore(replacementsOf(found));
+  const workerClass = mutated?.workerClass ?? Worker;
+  return {
+    optionsOf: (seed) => ({
+      ...(storms ? underStorms(seed) : found === null ? { seed } : optionsFor(found, seed)),
+      ...(mutation === null || found?.inModel === undefined ? {} : { prepare: found.inModel }),
+      workerClass,
+    }),
+    remove: () => mutated?.remove(),
+  };
+}
+
+/** What to type to see that run again. */
+export function replayLine(
+  seed: number,
+  { mutation, like, storms }: Variant,
+  only?: readonly number[],
+  operations?: readonly number[],
+): string {
+  const parts = [`npm run soak -- --seed ${seed}`];
+  if (storms) parts.push('--storms');
+  if (mutation !== null) parts.push(`--mutation '${mutation}'`);
+  if (like !== null) parts.push(`--like '${like}'`);
+  if (only !== undefined) parts.push(`--only ${only.join(',') || '-'}`);
+  if (operations !== undefined) parts.push(`--operations ${operations.join(',') || '-'}`);
+  return parts.join(' ');
+}

@@ -1,0 +1,71 @@
+/** What `check` concludes when a server refuses those who would have to stream from it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { forecastOf } from '../../../src/cli/cluster/forecast.js';
+import { judgeFollowing, type Refusal } from '../../../src/cli/commands/check/following.js';
+import { linesOf, withRefusals } from '../../../src/cli/commands/explain.js';
+import { clusterOf } from '../../support/cluster-looks.js';
+
+const refusal: Refusal = {
+  from: 'n3',
+  fromHost: '10.0.0.3',
+  to: 'n2',
+  user: 'replicator',
+  reason: 'no pg_hba.conf entry for replication connection from host "***", user "***", no encryption',
+  isCertain: true,
+};
+
+function judged(...changes: readonly Partial<Refusal>[]) {
+  return judgeFollowing({ refusals: changes.map((change) => ({ ...refusal, ...change })), untold: [] });
+}
+
+test('nobody refused is well, and it says whose password file was not seen', () => {
+  const said = (...untold: readonly string[]) =>
+    judgeFollowing({ refusals: [], untold }).map(({ level, text }) => `${level}: ${text}`);
+  assert.deepEqual(said(), ['ok: every node could follow every other']);
+  assert.match(said('n2', 'n3')[0] ?? '', /^ok: .*as far as this host can tell; .*host of n2 and n3/);
+});
+
+test('a server whose pg_hba.conf refuses the others is one problem, with a line for each of them', () => {
+  const [found, ...more] = judged({}, { from: 'n1', fromHost: 'db1.example' });
+  assert.deepEqual(more, []);
+  assert.deepEqual([found?.level, found?.node], ['problem', 'n2']);
+  assert.match(found?.text ?? '', /refuses n3, n1,.* as replicator/);
+  assert.deepEqual(found?.mend?.split('\n').slice(1), [
+    'host replication replicator 10.0.0.3/32 md5',
+    'host replication replicator db1.example md5',
+  ]);
+});
+
+test('lines fit IPv6, sockets, and names that need quotes', () => {
+  const lineOf = (change: Partial<Refusal>) => judged(change)[0]?.mend?.split('\n')[1];
+  assert.equal(lineOf({ fromHost: 'fd00::3' }), 'host replication replicator fd00::3/128 md5');
+  assert.equal(lineOf({ fromHost: '/tmp' }), 'local replication replicator md5');
+  assert.equal(lineOf({ user: 'Rep-1' }), 'host replication "Rep-1" 10.0.0.3/32 md5');
+});
+
+test('a password that is known for the present master alone is mended where it is missing', () => {
+  for (const reason of [
+    'fe_sendauth: no password supplied',
+    'password authentication failed for user "***"',
+  ]) {
+    const [found] = judged({ reason });
+    assert.equal(found?.level, 'problem');
+    assert.match(found?.mend ?? '', /^on n3: .*pgpass.*\n\*:\*:\*:replicator:PASSWORD$/);
+  }
+});
+
+test('what only this host was refused is a warning', () => {
+  const [found] = judged({ isCertain: false });
+  assert.equal(found?.level, 'warning');
+  assert.match(found?.mend ?? '', /pgkeeper check on the host of n3/);
+});
+
+test('explain names who refuses the others, and nothing where nobody does', () => {
+  const said = (...changes: readonly Partial<Refusal>[]) =>
+    linesOf(withRefusals(forecastOf(clusterOf()), judged(...changes)))
+      .join('\n')
+      .replace(/\s+/g, ' ');
+  assert.match(said({}), /Warning: n2 refuses n3, .*it would not be promoted.*pgkeeper check/);
+  assert.doesNotMatch(said(), /Warning/);
+});

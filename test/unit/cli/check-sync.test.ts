@@ -1,0 +1,67 @@
+/** What `check` says of the synchronous set. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { syncFindings } from '../../../src/cli/commands/check/sync.js';
+import type { Registry } from '../../../src/core/model/types.js';
+import { holdNames } from '../../../src/core/model/types.js';
+import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-looks.js';
+
+function found(of: Partial<Registry>, changes: Readonly<Record<string, NodeChanges>> = {}): string {
+  const lines = syncFindings(clusterOf(changes, of));
+  return lines.map(({ level, text, mend }) => `${level}: ${text} -> ${mend}`).join('\n');
+}
+
+test('as many as wished are nothing to speak of', () => {
+  assert.equal(found({}), '');
+});
+
+test('one of two that is away is a warning with its name', () => {
+  const of = { syncWish: 'ANY 2 (n2, n3)', syncWished: 2, syncMembers: ['n2'] };
+  assert.match(found(of), /^warning: commits wait for 1 standby, .* asks for 2 -> let n3 stream again/);
+});
+
+test('a name that is none leaves too few, and nobody is to be brought back', () => {
+  const of = { syncWish: 'ANY 2 (n2, n33)', syncWished: 2, syncMembers: ['n2'] };
+  assert.match(found(of), /^warning: .* asks for 2 -> it names 1 other registered node: correct the names/);
+});
+
+test('nobody left is a problem', () => {
+  assert.match(found({ syncNeeded: 0 }), /^problem: .*degraded/);
+});
+
+const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };
+
+test('no synchronous replication is a warning, since it may be meant so, with the line that switches it on', () => {
+  assert.match(found(off), /^warning: .* is off: .*synchronous_standby_names = 'ANY 1 \(n1, n2, n3\)'/);
+});
+
+test('names that the workers have not taken over yet are a wish', () => {
+  assert.equal(found(off, { n1: { observation: { names: 'ANY 1 (n2, n3)' } } }), '');
+});
+
+test('k has to cover the largest minority, and the line that sets it is given', () => {
+  const voters = ['n1', 'n2', 'n3', 'n4', "N'5"].map((name, i) => voterOf(name, i + 1));
+  const five = { voters, nodes: voters, syncWish: 'ANY 1 (*)', syncMembers: ['n2', 'n3', 'n4', "N'5"] };
+  const line = /synchronous_standby_names = 'ANY 2 \(n1, n2, n3, n4, "N''5"\)'/;
+  assert.match(found(five), /^warning: .*the master and 1 synchronous standby are lost.* 3 of 5 voters/);
+  assert.match(found(five), line);
+  assert.match(found({ ...five, ...off }), line);
+  assert.equal(found({ ...five, syncNeeded: 2, syncWished: 2 }), '');
+  assert.equal(found({ ...five, voters: voters.slice(0, 4) }), '', 'four voters survive one loss only');
+});
+
+test('passwords and the network are blamed for held commits only when no cause is known', () => {
+  const n1 = { observation: { names: holdNames, replication: [] } };
+  assert.match(found({}, { n1 }), /password, pg_hba\.conf, network/);
+  for (const [n2, cause] of [
+    [
+      { look: { obstacleFacts: { ...noObstacles, applyDelayMs: 60_000 } } },
+      /n2 has recovery_min_apply_delay/,
+    ],
+    [{ failure: gone }, /n2 \(.*\) cannot be reached/],
+    [{ observation: { fenced: true } }, /n2 has to be rewound or copied/],
+  ] as const) {
+    assert.match(found({}, { n1, n2 }), cause);
+    assert.doesNotMatch(found({}, { n1, n2 }), /pg_hba/);
+  }
+});

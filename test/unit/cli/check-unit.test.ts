@@ -1,0 +1,89 @@
+/** What `check` concludes from the systemd unit of its server. */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { test } from 'node:test';
+import {
+  debianUnit,
+  judgeUnit,
+  type ServerUnit,
+  shownUnit,
+  unitInCgroup,
+} from '../../../src/cli/commands/check/unit.js';
+
+const debian = 'postgresql@15-main.service';
+const data = '/var/lib/postgresql/15/main';
+
+/** As systemd 252 prints it. */
+const start =
+  'ExecStart={ path=/usr/bin/pg_ctlcluster ; argv[]=/usr/bin/pg_ctlcluster --skip-systemctl-redirect 15-main start ; ignore_errors=yes ; start_time=[n/a] ; stop_time=[n/a] ; pid=0 ; code=(null) ; status=0/0 }';
+const fence =
+  'ExecStartPre={ path=/usr/bin/env ; argv[]=/usr/bin/env pgkeeper fence-after-boot -D /etc/postgresql/15/main ; ignore_errors=yes ; start_time=[n/a] ; stop_time=[n/a] ; pid=0 ; code=(null) ; status=0/0 }';
+const other = 'ExecStartPre={ path=/bin/true ; argv[]=/bin/true ; ignore_errors=no ; pid=0 }';
+
+function shown(name: string, ...lines: readonly string[]): ServerUnit {
+  const unit = shownUnit(name, ['MainPID=812', ...lines, 'LoadState=loaded'].join('\n'));
+  return unit ?? assert.fail('it is loaded');
+}
+
+test('a unit with the line is fine, before the server or in its own start', () => {
+  for (const unit of [
+    shown(debian, other, fence, start),
+    shown(
+      'pg.service',
+      'ExecStart={ path=/bin/sh ; argv[]=/bin/sh -c pgkeeper fence-after-boot -D /d && exec postgres ; }',
+    ),
+  ])
+    assert.equal(judgeUnit('n1', data, unit).level, 'ok');
+});
+
+test("Debian's unit without the line is told, with the commands that copy the file again", () => {
+  const { level, text, mend } = judgeUnit('n1', data, shown(debian, start));
+  assert.equal(level, 'warning');
+  assert.match(text, /postgresql@15-main\.service does not run pgkeeper fence-after-boot/);
+  const [, make, copy = '', reload] = mend?.split('\n') ?? [];
+  assert.equal(make, 'mkdir -p /etc/systemd/system/postgresql@.service.d');
+  const [, from = '', to] = /^cp (\S+) (\S+)$/.exec(copy) ?? [];
+  assert.ok(existsSync(from), from);
+  assert.equal(to, '/etc/systemd/system/postgresql@.service.d/pgkeeper.conf');
+  assert.equal(reload, 'systemctl daemon-reload');
+});
+
+test('another unit without the line gets a line of its own', () => {
+  const { level, mend } = judgeUnit('n1', '/pg/data', shown('postgresql-16.service', other, start));
+  assert.equal(level, 'warning');
+  assert.match(mend ?? '', /postgresql-16\.service\.d\/pgkeeper\.conf.* fence-after-boot -D \/pg\/data;/);
+});
+
+test('a line that fails is as good as none', () => {
+  const ended = (status: string) =>
+    judgeUnit(
+      'n1',
+      data,
+      shown(debian, fence.replace('code=(null) ; status=0/0', `code=exited ; status=${status}`), start),
+    );
+  assert.equal(ended('0').level, 'ok');
+  const { level, text, mend } = ended('127');
+  assert.equal(level, 'warning');
+  assert.match(text, /finds no pgkeeper in its PATH/);
+  assert.match(mend ?? '', /full path .*postgresql@\.service\.d\/pgkeeper\.conf.*\nsystemctl daemon-reload$/);
+  assert.match(ended('1').mend ?? '', /^journalctl -u postgresql@15-main\.service/);
+});
+
+test('the main process of a unit is read; a unit that there is not is none', () => {
+  assert.equal(shown(debian, start).mainPid, 812);
+  assert.equal(shownUnit(debian, 'MainPID=0\nLoadState=not-found'), null);
+  assert.equal(shownUnit(debian, ''), null);
+});
+
+test('the service of a process, in both versions of control groups', () => {
+  const path = '/system.slice/system-postgresql.slice/postgresql@15-main.service';
+  assert.equal(unitInCgroup(`0::${path}\n`), debian);
+  assert.equal(unitInCgroup(`4:memory:/x.service\n1:name=systemd:${path}\n0::/\n`), debian);
+  assert.equal(unitInCgroup('0::/user.slice/user-0.slice/session-1.scope\n'), null);
+  assert.equal(unitInCgroup(''), null);
+});
+
+test("Debian's unit is known by where the configuration is", () => {
+  assert.equal(debianUnit('/etc/postgresql/15/main/postgresql.conf'), debian);
+  assert.equal(debianUnit('/var/lib/pgsql/16/data/postgresql.conf'), null);
+});

@@ -1,0 +1,95 @@
+/** Connection flags, PG* variables and conninfo in one. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { conninfoOf, conninfoProblem } from '../../../src/cli/connection/connection-options.js';
+import { failureText } from '../../../src/cli/connection/failure-text.js';
+import { hostsOf } from '../../../src/cli/connection/session.js';
+import { sqlFailure } from '../../../src/cli/connection/sql-failure.js';
+import { CommandFailure } from '../../../src/cli/terminal/exit-codes.js';
+import { targetOf } from '../../../src/postgres/connect.js';
+
+test("psql's flags become a conninfo", () => {
+  assert.equal(conninfoOf({}), '');
+  assert.equal(
+    conninfoOf({ host: 'h', port: '1', username: 'u', dbname: 'd' }),
+    'host=h port=1 user=u dbname=d',
+  );
+  assert.equal(conninfoOf({ username: "o'neil x" }), "user='o\\'neil x'");
+});
+
+test('in a conninfo or URI given with -d the keywords count more than the flags', () => {
+  assert.equal(conninfoOf({ dbname: 'host=a dbname=x', host: 'b', port: '2' }), 'host=a dbname=x port=2');
+  assert.equal(conninfoOf({ dbname: 'postgresql://u@a:5/x', port: '2' }), 'user=u dbname=x host=a port=5');
+});
+
+test('a conninfo that cannot be read ends with the exit code of wrong usage, and masks what may be a password', () => {
+  const failing = () => conninfoOf({ dbname: 'host=a password=my secret' });
+  assert.throws(failing, (error: unknown) => {
+    assert.ok(error instanceof CommandFailure);
+    assert.equal(error.exitCode, 2);
+    assert.doesNotMatch(error.message, /secret/);
+    return true;
+  });
+});
+
+test('a misspelt keyword is shown where no password can be meant', () => {
+  assert.match(conninfoProblem('hots=a', 'invalid connection option "hots"'), /"hots"/);
+  assert.doesNotMatch(conninfoProblem('password=a b=c', 'invalid connection option "b"'), /"b"/);
+});
+
+test('several hosts are tried one by one, with their ports', () => {
+  assert.deepEqual(hostsOf('host=a,b port=1,2 user=u'), ['host=a port=1 user=u', 'host=b port=2 user=u']);
+  assert.deepEqual(hostsOf('host=a,b port=1'), ['host=a port=1', 'host=b port=1']);
+  assert.deepEqual(hostsOf('host=a'), ['host=a']);
+  assert.deepEqual(hostsOf('host=a,b hostaddr=1.1.1.1,2.2.2.2'), [
+    'host=a hostaddr=1.1.1.1',
+    'host=b hostaddr=2.2.2.2',
+  ]);
+});
+
+test("the driver's words become an operator's", () => {
+  const text = (kind: Parameters<typeof failureText>[0]['kind'], message: string) =>
+    failureText({ kind, message });
+  assert.equal(text('refused', 'connect ECONNREFUSED 10.0.0.1:5432'), 'connection refused by 10.0.0.1:5432');
+  assert.equal(text('local', 'ENOENT: no such file'), 'ENOENT: no such file');
+  assert.match(text('unreachable', 'getaddrinfo ENOTFOUND db'), /host name not found/);
+  assert.equal(text('timeout', 'timeout expired'), 'no answer in time');
+  assert.equal(
+    text('auth', 'password authentication failed for user "u"'),
+    'password authentication failed for user "u"',
+  );
+});
+
+test('what the registry refuses has the exit code of its kind', () => {
+  const codeOf = (code: string) => sqlFailure(Object.assign(new Error('no'), { code })).exitCode;
+  assert.equal(codeOf('55000'), 4, 'refused for safety');
+  assert.equal(codeOf('25006'), 4, 'on a standby');
+  assert.equal(codeOf('22023'), 2, 'a bad value');
+  assert.equal(codeOf('42622'), 2, 'a name too long');
+  assert.equal(codeOf('08006'), 3, 'the other server does not answer');
+  assert.equal(codeOf('55P03'), 5, 'a lock was not to be had in time');
+  assert.equal(codeOf('42710'), 4, 'registered already');
+  assert.equal(codeOf('42501'), 1, 'a missing right');
+});
+
+test('detail and hint of the server are kept, a missing registry is explained', () => {
+  const refused = sqlFailure(
+    Object.assign(new Error('no'), { code: '55000', detail: 'because', hint: 'do this' }),
+  );
+  assert.deepEqual(refused.hints, ['because', 'do this']);
+  const missing = sqlFailure(Object.assign(new Error('schema "pgkeeper" does not exist'), { code: '3F000' }));
+  assert.match(
+    missing.hints.join(' '),
+    /install them, on the master: pgkeeper migrate.*CREATE EXTENSION pg_keeper CASCADE/,
+  );
+});
+
+test('PGHOSTADDR counts for a conninfo that was typed, and never redirects a registered one', () => {
+  process.env['PGHOSTADDR'] = '127.0.0.9';
+  try {
+    assert.equal(targetOf(conninfoOf({ host: 'h' })).host, '127.0.0.9');
+    assert.equal(targetOf('host=h port=1').host, 'h');
+  } finally {
+    delete process.env['PGHOSTADDR'];
+  }
+});

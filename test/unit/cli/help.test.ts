@@ -1,0 +1,130 @@
+/** The help, and the spellings that users of psql, Patroni and repmgr try first. No server is needed. */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { test } from 'node:test';
+import type { Command } from 'commander';
+import { nextSteps } from '../../../src/cli/commands/migrate.js';
+import { requestedTarget } from '../../../src/cli/commands/switchover/switchover.js';
+import { createProgram } from '../../../src/cli/program.js';
+import { pgkeeper } from '../../support/command-line.js';
+
+const newProgram = () => createProgram(() => undefined);
+
+function commandNamed(name: string): Command {
+  const command = newProgram().commands.find((one) => one.name() === name);
+  assert.ok(command !== undefined, `there is no command ${name}`);
+  return command;
+}
+
+function assertFits(text: string): void {
+  assert.deepEqual(
+    text.split('\n').filter((line) => line.length > 80),
+    [],
+  );
+}
+
+test('--help lists every public command in a group, one line each, and fits 80 columns in a pipe', async () => {
+  const { code, out } = await pgkeeper(['--help']);
+  assert.equal(code, 0);
+  assertFits(out);
+  assert.deepEqual(out.match(/^\S.*:$/gm), [
+    'Options:',
+    'Inspect the cluster:',
+    'Planned work:',
+    'Emergencies:',
+    'Nodes and witnesses:',
+    'Installation and services:',
+    'Other:',
+    'Examples:',
+  ]);
+  assert.doesNotMatch(out, /^ {3}/m, 'no summary is wrapped');
+  for (const command of newProgram().commands)
+    assert.equal(out.includes(`\n  ${command.name()} `), command.name() !== 'guard', command.name());
+});
+
+test('the help of every command fits 80 columns', () => {
+  for (const command of newProgram().commands) assertFits(command.helpInformation());
+});
+
+test('the examples use only commands and flags that exist', async () => {
+  const examples = [...(await pgkeeper(['--help'])).out.matchAll(/^ {2}pgkeeper (\S+) (.*)$/gm)];
+  assert.ok(examples.length >= 3);
+  for (const [line, name = '', rest = ''] of examples)
+    assert.deepEqual(commandNamed(name).parseOptions(rest.split(' ')).unknown, [], line);
+});
+
+test('-?, a bare -h and "help" show the same as --help', async () => {
+  const expected = await pgkeeper(['--help']);
+  for (const word of ['-?', '-h', 'help']) assert.deepEqual(await pgkeeper([word]), expected, word);
+  const status = await pgkeeper(['status', '-?']);
+  assert.equal(status.code, 0);
+  assert.match(status.out, /^Usage: pgkeeper status /);
+});
+
+test('-h is still the host, and is no request for help if anything follows it', async () => {
+  const status = commandNamed('status');
+  status.parseOptions(['-h', 'db1']);
+  assert.equal(status.opts()['host'], 'db1');
+  const misplaced = await pgkeeper(['-h', 'db1', 'status']);
+  assert.deepEqual([misplaced.code, misplaced.out], [2, '']);
+});
+
+test('"version" prints the same as --version', async () => {
+  const outcome = await pgkeeper(['version']);
+  assert.match(outcome.out, /^\d+\.\d+\.\d+\n$/);
+  assert.deepEqual(outcome, await pgkeeper(['--version']));
+});
+
+test('a command of Patroni or repmgr is a usage error that points to the right command', async () => {
+  const cases: readonly (readonly [string, RegExp])[] = [
+    ['list --format json', /"pgkeeper status"/],
+    ['show state', /"pgkeeper status"/],
+    ['topology', /"pgkeeper status"/],
+    ['cluster show', /"pgkeeper status"/],
+    ['history', /"pgkeeper events"/],
+    ['promote n2', /"pgkeeper switchover NODE".*"pgkeeper failover NODE"/s],
+    ['reload', /SIGHUP/],
+    ['restart', /"pgkeeper maintenance NODE on"/],
+    ['help list', /"pgkeeper status"/],
+  ];
+  for (const [line, pointer] of cases) {
+    const { code, out, err } = await pgkeeper(line.split(' '));
+    assert.deepEqual([code, out], [2, ''], line);
+    assert.match(err, /^error: unknown command '/);
+    assert.match(err, pointer);
+    assert.doesNotMatch(err, /Did you mean/);
+    assertFits(err);
+  }
+});
+
+test('a misspelt command still gets a suggestion', async () => {
+  const { code, err } = await pgkeeper(['staus']);
+  assert.equal(code, 2);
+  assert.match(err, /Did you mean status\?/);
+});
+
+test('switchover takes its target from the argument or --candidate, and refuses two', async () => {
+  assert.equal(requestedTarget(undefined, 'n2'), 'n2');
+  assert.equal(requestedTarget('n2', undefined), 'n2');
+  assert.equal(requestedTarget('n2', 'n2'), 'n2');
+  assert.equal(requestedTarget(undefined, undefined), null);
+  // The invalid port keeps the command from connecting anywhere, should the refusal ever be lost.
+  const { code, err } = await pgkeeper(['switchover', 'n2', '--candidate', 'n3', '-p', 'none']);
+  assert.equal(code, 2);
+  assert.match(err, /two targets were given, n2 and --candidate n3/);
+});
+
+test('migrate names the next steps: role, workers and nodes after an installation, no nodes after an upgrade', () => {
+  const installed = nextSteps(['0001_pg_keeper-0.1.0', '0002_pg_keeper-0.2.0']).join('\n');
+  assert.match(installed, /grants\.sql.*pgkeeper worker.*pgkeeper\.add_node/s);
+  assert.ok(existsSync(/ -f '?(.*grants\.sql)/.exec(installed)?.[1] ?? ''));
+  const upgraded = nextSteps(['0002_pg_keeper-0.2.0']).join('\n');
+  assert.match(upgraded, /grants\.sql.*pgkeeper check.*Restart the workers/s);
+  assert.doesNotMatch(upgraded, /add.node/);
+});
+
+test('events takes -f for --follow and -n for --limit', () => {
+  const events = commandNamed('events');
+  events.parseOptions(['-f', '-n', '5']);
+  assert.deepEqual(events.opts(), { follow: true, limit: '5' });
+});

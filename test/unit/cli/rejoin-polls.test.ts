@@ -1,0 +1,70 @@
+/** `pgkeeper rejoin` beside a server that still replays its WAL: recognised, and waited for however long that takes. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { comesUpFenced, nextStep, ownPast } from '../../../src/cli/commands/rejoin/polls.js';
+import { registry } from '../../support/cluster-looks.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-rejoin-'));
+after(() => rmSync(folder, { recursive: true }));
+
+const replaying = ['57P03', 'the database system is starting up'] as const;
+
+/** Refuses each connection with the next of these errors, the last one again and again. */
+async function refusing(
+  errors: readonly (readonly [sqlState: string, message: string])[],
+  use: (conninfo: string, connections: () => number) => Promise<void>,
+): Promise<void> {
+  let connections = 0;
+  const server = createServer((socket) => {
+    socket.on('error', () => undefined);
+    socket.once('data', () => {
+      const [code, message] = errors[Math.min(connections, errors.length - 1)] ?? ['', ''];
+      connections += 1;
+      const body = Buffer.from(`SFATAL\0C${code}\0M${message}\0\0`);
+      const head = Buffer.alloc(5, 'E');
+      head.writeInt32BE(body.length + 4, 1);
+      socket.end(Buffer.concat([head, body]));
+    });
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  try {
+    await use(`host=127.0.0.1 port=${port} user=u dbname=d sslmode=disable`, () => connections);
+  } finally {
+    server.close();
+  }
+}
+
+test('a crash recovery may take its time as long as it gets on, and no longer', async () => {
+  const timeoutMs = 1;
+  await refusing([replaying], async (conninfo, connections) => {
+    const progress = () => `startup recovering ${Math.min(connections(), 3)}`;
+    const stuck = { exitCode: 5, message: /not ready: the database system is starting up/ };
+    await assert.rejects(ownPast({ conninfo, progress, timeoutMs }), stuck);
+    assert.ok(connections() > 3);
+  });
+});
+
+test('a server that replays may be waited for only where its files make it a fenced standby', async () => {
+  await refusing([replaying], async (conninfo) => {
+    writeFileSync(join(folder, 'postgresql.auto.conf'), "port = '1'\n");
+    assert.equal(await comesUpFenced(conninfo, folder), false);
+    writeFileSync(join(folder, 'postgresql.auto.conf'), "pg_keeper.fenced = 'on'\n");
+    assert.equal(await comesUpFenced(conninfo, folder), true);
+  });
+  await refusing([['28000', 'no entry']], async (conninfo) =>
+    assert.equal(await comesUpFenced(conninfo, folder), false),
+  );
+});
+
+test('who was taken out of the registry is told to add the node, and not to start a worker for nothing', () => {
+  assert.equal(nextStep('n2', registry), 'start its worker now');
+  assert.match(nextStep('n9', registry), /n9 is no longer a node .* pgkeeper add-node n9 CONNINFO/);
+  assert.equal(nextStep('n9', null), 'start its worker now');
+});

@@ -1,0 +1,51 @@
+/** Which names a master takes for those of people while a row that asks for less is on its way (I10). */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { newMaster } from '../../../src/core/election/new-master.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { ownLink } from '../../../src/core/links/links.js';
+import { newTurn } from '../../../src/core/links/turn.js';
+import type { SyncChange } from '../../../src/core/model/master-state.js';
+import { newKeeper } from '../../../src/core/model/new-keeper.js';
+import { holdNames } from '../../../src/core/model/types.js';
+import { holdAgain } from '../../../src/core/replication/altered-names.js';
+import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+
+const wish = 'ANY 1 (n2)';
+
+/** What the master does about empty names in that phase of the change to "degraded". */
+function seesEmptyNamesIn(phase: SyncChange['phase']) {
+  const k = newKeeper(settingsOfN1, 0);
+  const registry = { ...rowOf(5, 'n1'), syncWish: wish, syncMembers: ['n2'], syncWished: 1 };
+  const received = parseLsn('0/9');
+  k.registry = registry;
+  ownLink(k).session = 'open';
+  const master = newMaster(k, null, undefined);
+  master.establishedVersion = registry.version - 1;
+  master.wishText = master.appliedNames = k.safeNames = wish;
+  master.change = {
+    target: { wish, members: ['n2'], needed: 0, wished: 1 },
+    path: 'registry-first',
+    phase,
+    since: k.now,
+    lsn: received,
+    flushedAt: null,
+    sent: false,
+    unproven: '',
+  };
+  const turn = newTurn();
+  holdAgain(k, turn, master, look({ inRecovery: false, received, registry, names: '' }), registry);
+  const commands = turn.effects.flatMap((effect) => (effect.kind === 'command' ? [effect.command] : []));
+  return { wish: master.wishText, commands };
+}
+
+test('before the row is established they are a new wish, and give way to the hold', () => {
+  assert.deepEqual(seesEmptyNamesIn('establish'), {
+    wish: '',
+    commands: [{ kind: 'set-names', names: holdNames }],
+  });
+});
+
+test('after it they are its own, though the answer said that they did not show: sync stays wished', () => {
+  assert.deepEqual(seesEmptyNamesIn('apply'), { wish, commands: [] });
+});

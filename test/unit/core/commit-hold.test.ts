@@ -1,0 +1,38 @@
+/** A claim that does not succeed at once holds commits, and must not cost the user's synchronous_standby_names. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { holdMeanwhile, startElection } from '../../../src/core/election/election-round.js';
+import { noLsn } from '../../../src/core/formats/lsn.js';
+import { newTurn } from '../../../src/core/links/turn.js';
+import { newKeeper } from '../../../src/core/model/new-keeper.js';
+import { step } from '../../../src/core/step.js';
+import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+
+/** What a claim of n1 sets there, a master whose row says so much of synchronous replication. */
+function namesSet(names: string, syncWish: string, since: number | null = 0): readonly string[] {
+  const k = newKeeper(settingsOfN1, 0);
+  k.registry = { ...rowOf(3, 'n1'), syncWish };
+  step(k, { kind: 'wake' }, 1);
+  const own = k.links.get('n1');
+  assert.ok(own);
+  own.session = 'open';
+  own.busy = null;
+  own.obs = look({ inRecovery: false, received: noLsn, registry: k.registry, names });
+  const turn = newTurn();
+  startElection(k, turn, 'claim', since, 0);
+  assert.ok(k.role.kind === 'electing');
+  holdMeanwhile(k, turn, k.role);
+  return turn.effects.flatMap((effect) =>
+    effect.kind === 'command' && effect.command.kind === 'set-names' ? [effect.command.names ?? ''] : [],
+  );
+}
+
+test('names that no row knows of stay: they are the user’s own, and the only place where his wish stands', () => {
+  assert.deepEqual(namesSet('ANY 1 (n2, n3)', ''), []);
+  assert.deepEqual(namesSet('', ''), ['pgkeeper_hold']);
+  assert.deepEqual(namesSet('ANY 1 (n2)', 'ANY 1 (n2, n3)'), ['pgkeeper_hold']);
+});
+
+test('a claim without an end holds commits whatever is set: nothing else would ever end them', () => {
+  assert.deepEqual(namesSet('FIRST 1 (barman)', '', null), ['pgkeeper_hold']);
+});

@@ -1,0 +1,32 @@
+/** A node may have any name, also that of a step of an election. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { mayHaveLeftRecovery, startElection } from '../../../src/core/election/election-round.js';
+import { freezeOne } from '../../../src/core/election/freeze-node.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { newTurn } from '../../../src/core/links/turn.js';
+import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
+import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+
+for (const name of ['promote', 'stopped', 'rivals']) {
+  test(`re-pointing a node called ${name} takes no step of the election`, () => {
+    const registry = rowOf(1, 'n2');
+    const [self, other] = registry.voters;
+    assert.ok(self !== undefined && other !== undefined);
+    const keeper = newKeeper(settingsOfN1, 1000);
+    const link = newLink(name, 1000);
+    keeper.registry = registry;
+    keeper.links.set(name, link);
+    keeper.own.obs = look({ inRecovery: true, received: parseLsn('0/100'), registry });
+    Object.assign(link, { session: 'open', obs: keeper.own.obs, obsAt: 1000 });
+    const turn = newTurn();
+    startElection(keeper, turn, 'failover', null, 1000);
+    assert.ok(keeper.role.kind === 'electing');
+
+    freezeOne(keeper, turn, keeper.role, { ...other, name }, self, true);
+
+    assert.equal(link.busy?.command.kind, 'follow');
+    assert.deepEqual([...keeper.role.sent], []);
+    assert.equal(mayHaveLeftRecovery(keeper.role), false);
+  });
+}

@@ -1,0 +1,95 @@
+/** What ends a change of the synchronous set before its row is written: the old names come back, and the log says what was in the way. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { newMaster } from '../../../src/core/election/new-master.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { ownLink } from '../../../src/core/links/links.js';
+import { newTurn, send } from '../../../src/core/links/turn.js';
+import type { Answer } from '../../../src/core/model/events.js';
+import type { SyncChange, Wish } from '../../../src/core/model/master-state.js';
+import { newKeeper } from '../../../src/core/model/new-keeper.js';
+import { holdNames } from '../../../src/core/model/types.js';
+import { ingestSyncChange, isStuck, walkSyncChange } from '../../../src/core/replication/sync-change.js';
+import { lockTimeoutMs } from '../../../src/postgres/voter-sessions.js';
+import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+
+const sync = { wish: 'ANY 1 (n2, n3)', members: ['n2'], needed: 1, wished: 1 };
+const wish: Wish = { kind: 'wish', text: sync.wish, method: 'quorum', needed: 1, members: ['n2', 'n3'] };
+
+function changing(phase: SyncChange['phase'], path: SyncChange['path'] = 'under-hold') {
+  const k = newKeeper({ ...settingsOfN1, quorum: 'strict' }, 0);
+  const master = newMaster(k, null, undefined);
+  master.change = {
+    target: sync,
+    path,
+    phase,
+    since: k.now,
+    lsn: null,
+    flushedAt: null,
+    sent: true,
+    unproven: '',
+  };
+  const turn = newTurn();
+  const hears = (answer: Answer) => {
+    const command =
+      answer.kind === 'proven'
+        ? ({ kind: 'prove-hold' } as const)
+        : ({ kind: 'write-sync', sync, canWait: true } as const);
+    ingestSyncChange(k, turn, master, { voter: 'n1', command, sentAt: k.now, answer });
+  };
+  return { k, master, turn, hears };
+}
+
+test('a row that somebody has locked ends it, and under hold commits get their turn before the next try', () => {
+  const detail = 'the registry is locked by process 7 (postgres, psql, idle in transaction)';
+  for (const path of ['under-hold', 'registry-first'] as const) {
+    const { k, master, turn, hears } = changing('write', path);
+    hears({ kind: 'busy', detail });
+    assert.equal(master.change, null);
+    assert.equal(master.changeAfter > k.now, path === 'under-hold');
+    assert.deepEqual(
+      turn.reasons.map(({ code, details }) => [code, details['why']]),
+      [['sync-change-abandoned', detail]],
+    );
+  }
+});
+
+test('a hold that could not be proven says why', () => {
+  const { k, master, turn, hears } = changing('prove');
+  hears({ kind: 'proven', proven: false, detail: 'no new session: too many clients already' });
+  assert.ok(master.change !== null, 'it is asked for again');
+  k.now += 60_000;
+  walkSyncChange(k, turn, master, wish);
+  assert.equal(master.change, null);
+  assert.match(String(turn.reasons[0]?.details['why']), /\(no new session: too many clients already\)$/);
+});
+
+test('two lock timeouts fit into the deadline of every write, whatever the lease', () => {
+  for (let leaseTtlMs = 150; leaseTtlMs < 120_000; leaseTtlMs *= 1.3) {
+    const k = newKeeper({ ...settingsOfN1, leaseTtlMs, keepaliveTimeMs: leaseTtlMs / 2 }, 0);
+    const link = ownLink(k);
+    link.session = 'open';
+    const turn = newTurn();
+    send(k, turn, link, { kind: 'write-sync', sync, canWait: false });
+    const [effect] = turn.effects;
+    assert.ok(effect?.kind === 'command');
+    const timeoutMs = lockTimeoutMs(leaseTtlMs);
+    assert.ok(timeoutMs > 0, '0 would be for ever');
+    assert.ok(3 * timeoutMs <= effect.deadlineMs, `${timeoutMs} ms of ${effect.deadlineMs} ms`);
+  }
+});
+
+test('a master is stuck where nobody can follow and its commits wait, and not where it takes writes', () => {
+  const stuckUnder = (names: string, afterMs: number) => {
+    const { k, master, turn } = changing('establish');
+    k.registry = rowOf(5, 'n1');
+    ownLink(k).obs = look({ inRecovery: false, received: parseLsn('0/9'), registry: k.registry, names });
+    master.change = null;
+    master.pending = { version: 9, lsn: parseLsn('0/9'), since: k.now, flushedAt: null };
+    k.now += afterMs;
+    return isStuck(k, turn, master);
+  };
+  assert.equal(stuckUnder(holdNames, 60_000), true);
+  assert.equal(stuckUnder(holdNames, 100), false);
+  assert.equal(stuckUnder('', 60_000), false);
+});

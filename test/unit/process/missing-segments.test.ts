@@ -1,0 +1,56 @@
+/** Is the WAL there that a rewound server begins its recovery with? Judged by the files of pg_wal alone. */
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, test } from 'node:test';
+import { formatLsn, parseLsn } from '../../../src/core/formats/lsn.js';
+import { missingFrom } from '../../../src/process/copy/wal-files.js';
+
+const segmentBytes = 1024 ** 2;
+let folder: string;
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'pgkeeper-segments-'));
+  mkdirSync(join(folder, 'pg_wal'));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+/** `content`: the number of the segment whose WAL is in it; another one where PostgreSQL has prepared the file for later. */
+function segment(timeline: number, number: number, content = number): void {
+  const bytes = Buffer.alloc(segmentBytes);
+  bytes.writeUInt16LE(0xd110, 0);
+  bytes.writeBigUInt64LE(BigInt(content * segmentBytes), 8);
+  const name = [timeline, 0, number].map((part) => part.toString(16).toUpperCase().padStart(8, '0')).join('');
+  writeFileSync(join(folder, 'pg_wal', name), bytes);
+}
+
+function missing(from: string): string | null {
+  const found = missingFrom(folder, parseLsn(from));
+  return found === null ? null : formatLsn(found);
+}
+
+test('nothing is missing where each segment is there from the position on', () => {
+  for (const number of [3, 4, 5]) segment(1, number);
+  assert.equal(missing('0/310000'), null);
+});
+
+test('a segment before the first one, one in between, and one that is only prepared are missing', () => {
+  for (const number of [4, 6]) segment(1, number);
+  segment(1, 5, 2);
+  assert.equal(missing('0/310000'), '0/300000');
+  assert.equal(missing('0/400028'), '0/500000');
+});
+
+test('where a timeline ends within a segment the copy of the next one is needed', () => {
+  segment(1, 3);
+  segment(2, 4);
+  writeFileSync(join(folder, 'pg_wal', '00000002.history'), '1\t0/380000\tno recovery target specified\n');
+  assert.equal(missing('0/310000'), '0/300000');
+  segment(2, 3);
+  assert.equal(missing('0/310000'), null);
+});
+
+test('all is missing where there is no WAL', () => {
+  assert.equal(missing('0/310000'), '0/310000');
+});

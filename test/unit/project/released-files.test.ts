@@ -1,0 +1,31 @@
+/** Released scripts and migrations never change: installed registries were made from exactly these bytes. */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { programVersion } from '../../../src/cli/terminal/version.js';
+import { packageFolder } from '../../support/extension-files.js';
+
+/** SHA-256. Add the three files of a release here when it is frozen. */
+const released = {
+  'extension/released/pg_keeper--0.1.0.sql':
+    '917d21fbc814442a54bb72a92167d16b66399bd6c096fb8d2b052bb1b078df23',
+  'extension/released/pg_keeper--0.2.0.sql':
+    '3b730a62c5de179e9ad4a0781aa71a4d94f41e33e498b940fe41136da6928a75',
+  'extension/upgrades/pg_keeper--0.1.0--0.2.0.sql':
+    '8ad6b1f015636a99d88721e2db0ccfbd8fef6a41d5b67ac6fcfa8417a3ac6871',
+  'migrations/0001_pg_keeper-0.1.0.sql': '2388d3b9d212835a51100981eb21035386fdb0ce2456a14db5d70f5d9f00a5f6',
+  'migrations/0002_pg_keeper-0.2.0.sql': '88e6cae71ee07d72ac368065df96ad2b734fb0e9a047f4e945868aaa4c4f78f1',
+};
+
+test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
+  const files = ['extension/released', 'extension/upgrades', 'migrations']
+    .flatMap((folder) => readdirSync(join(packageFolder, folder)).map((name) => `${folder}/${name}`))
+    .filter((path) => !path.includes(programVersion()));
+  const digestOf = (path: string) =>
+    createHash('sha256')
+      .update(readFileSync(join(packageFolder, path)))
+      .digest('hex');
+  assert.deepEqual(Object.fromEntries(files.map((path) => [path, digestOf(path)])), released);
+});
