@@ -21,7 +21,7 @@ import {
 
 const usage = `npm test [-- [PATTERN] [options]]
   PATTERN     the test files whose path contains it (default: all, and style)
-  --quick     without real servers
+  --quick     no real servers, and few seeds in the simulation (about 3 minutes)
   --all       every test, also the longest, on every version of PostgreSQL
   --bin DIR   every file on PostgreSQL's programs in DIR alone`;
 const { values, positionals } = readArguments({
@@ -52,6 +52,8 @@ const onServers = { timeoutMs: 10 * minute, secondTry: true };
 /** Some tests leave out their longest steps, and the second of two modes. */
 const isUsual = !all && given === null && pattern === '';
 const part = isUsual ? 'usual' : '';
+/** With --quick, the simulation runs few seeds, unless --all or a pattern asks for the full depth. */
+const simulationPart = quick && !all && pattern === '' ? 'quick' : part;
 
 /** The first of them is tested with everything. */
 async function foundServers() {
@@ -91,7 +93,7 @@ await round('core, settings, command line', filesIn('unit', pattern), {
 const simulation = [
   'a whole cluster in virtual time',
   filesIn('simulation', pattern),
-  { concurrency: 2, environment: { PGKEEPER_TEST_PART: part }, timeoutMs: 40 * minute },
+  { concurrency: 2, environment: { PGKEEPER_TEST_PART: simulationPart }, timeoutMs: 40 * minute },
 ];
 if (quick) await round(...simulation);
 else {

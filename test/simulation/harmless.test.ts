@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
+import { quick } from '../support/part.js';
 import { describeFault } from './faults/fault-plan.js';
 import { runHarmless } from './faults/harmless.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
 import { perform } from './scenarios/scenario.js';
 
-const seeds = 200;
+const seeds = quick ? 40 : 200;
 
 test('faults below the tolerance, one at a time, change no master', () => {
   const wrong: string[] = [];

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
+import { quick } from '../support/part.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { mutationNamed, optionsFor, replacementsOf } from './mutations/mutations.js';
 import { run } from './runs/run.js';
@@ -17,7 +18,7 @@ function digest(seed: number): string {
 }
 
 test('the same seed gives the same run, event by event', () => {
-  const seeds = [11, 12, 13, 14, 15, 16];
+  const seeds = quick ? [11, 12, 13] : [11, 12, 13, 14, 15, 16];
   const first = seeds.map(digest);
   assert.equal(new Set(first).size, seeds.length, 'other seeds give other runs');
   // In another order, so that nothing one run leaves behind can be what makes them equal.

@@ -3,11 +3,12 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
+import { quick } from '../support/part.js';
 import { run } from './runs/run.js';
 
 /** Enough to meet every kind of fault many times; well under a minute on one core. */
-const fixedSeeds = 250;
-const freshSeeds = 150;
+const fixedSeeds = quick ? 60 : 250;
+const freshSeeds = quick ? 20 : 150;
 
 function judge(seeds: Iterable<number>): void {
   const wrong: string[] = [];

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
+import { quick } from '../support/part.js';
 import { underStorms } from './faults/storm-plan.js';
 import type { WorkerClass } from './model/host.js';
 import { mutatedCore } from './mutations/mutated-core.js';
@@ -14,7 +15,7 @@ const verdictOf = (seed: number, workerClass: WorkerClass) =>
 const seeds = Array.from({ length: 80 }, (_, i) => i + 1);
 
 test('storms end without a violation', () => {
-  for (const seed of seeds)
+  for (const seed of quick ? seeds.slice(0, 15) : seeds)
     assert.equal(verdictOf(seed, Worker), undefined, `npm run soak -- --storms --seed ${seed}`);
 });
 
