@@ -1,18 +1,22 @@
-/** Every play once more, with the rule that answers it taken out of the core: it must be missed. */
+/** Runs each scenario again with its rule removed from the core. The scenario must then fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { plays } from './scenarios/plays.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-for (const scenario of Object.values(plays).flat()) {
+/** Each removal loads its own copy of the core, which takes too long for a quick run. */
+const isQuick = process.env['PGKEEPER_TEST_PART'] === 'quick';
+if (isQuick) test('each scenario fails without its rule', { skip: 'not in a quick run' });
+
+for (const scenario of isQuick ? [] : Object.values(plays).flat()) {
   if (scenario.without === undefined) continue;
   const { rule, replacements, inModel, shows } = scenario.without;
   test(`without its rule: ${scenario.name}`, async () => {
     const { workerClass, remove } = await mutatedCore(replacements);
     try {
       const outcomes: string[] = [];
-      // Small delays may save a core without its rule, but not every time.
+      // Lucky timing can hide the missing rule on some seeds, but not on all.
       for (const seed of seeds) {
         const { failure, missed } = perform(scenario, seed, workerClass, false, inModel);
         outcomes.push(...[missed, failure].filter((one) => one !== null));

@@ -1,19 +1,17 @@
-/**
- * Every schedule of the protocol's review, played on the simulated cluster with the production core: nothing is lost, and
- * the outcome is the one the rule demands.
- */
+/** Runs every scenario on the simulated cluster with the real core. Every expectation must hold. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { everything } from '../support/part.js';
 import { plays } from './scenarios/plays.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-/** `npm test` plays a quarter of them. */
-const tried = everything ? seeds : seeds.slice(0, 5);
-/** In so many of them somebody may be quicker than the schedule wants: then only the end is judged. */
-const missedAtMost = everything ? 3 : 2;
+const part = process.env['PGKEEPER_TEST_PART'] ?? '';
+/** A quick run stops at the first seed on which the script unfolds. */
+const isQuick = part === 'quick';
+const triedSeeds = part === '' ? seeds : seeds.slice(0, 5);
+/** On this many seeds another node may act sooner than the script expects. Only the end state is checked then. */
+const missedAtMost = part === '' ? 3 : 2;
 
 const schedules = ['A', 'B'].flatMap((part) => Array.from({ length: 13 }, (_, i) => `${part}${i + 1}`));
 
@@ -45,13 +43,28 @@ test('testing.md has a row for every schedule of the review, with the scenarios 
 });
 
 for (const scenario of Object.values(plays).flat()) {
-  test(scenario.name, () => {
-    const without: string[] = [];
-    for (const seed of tried) {
+  const { name, knownGap } = scenario;
+  test(name, (context) => {
+    const missedRuns: string[] = [];
+    for (const seed of triedSeeds.filter((each) => !knownGap?.seeds.includes(each))) {
       const { failure, missed } = perform(scenario, seed, Worker);
-      assert.equal(failure, null, `seed ${seed}`);
-      if (missed !== null) without.push(`seed ${seed}: ${missed}`);
+      assert.equal(failure, null, `seed ${seed}: ${failure}`);
+      if (missed !== null) {
+        missedRuns.push(`seed ${seed}: ${missed}`);
+        context.diagnostic(`the script of "${name}" did not unfold on seed ${seed}: ${missed}`);
+      } else if (isQuick) break;
     }
-    assert.ok(without.length <= missedAtMost, without.join(' | '));
+    assert.ok(missedRuns.length <= missedAtMost, missedRuns.join(' | '));
+  });
+
+  if (knownGap === undefined) continue;
+  test(`expected failure, gap "${knownGap.heading}": ${name}`, () => {
+    const gaps = readFileSync(new URL('../../../docs/internals/gaps.md', import.meta.url), 'utf8');
+    assert.ok(gaps.includes(`\n### ${knownGap.heading}\n`), `gaps.md has no gap "${knownGap.heading}"`);
+    for (const seed of knownGap.seeds) {
+      const { failure } = perform(scenario, seed, Worker);
+      assert.ok(failure !== null, `seed ${seed} passes now: update knownGap and gaps.md`);
+      assert.match(failure, knownGap.shows, `seed ${seed} fails for another reason: ${failure}`);
+    }
   });
 }

@@ -63,5 +63,10 @@ export const pausedHalfOn: readonly Scenario[] = [
       lock(false);
       stage.expectNotDecided('server-retired', 'n1');
     },
+    knownGap: {
+      heading: 'A lapsed lease while the cluster state is locked',
+      seeds: [12, 14],
+      shows: /n1 decided server-retired/,
+    },
   },
 ];

@@ -16,6 +16,14 @@ export interface Without {
   readonly shows: RegExp;
 }
 
+/** Seeds on which a scenario fails because of a known gap. The test fails if one of them passes. */
+export interface KnownGap {
+  /** The heading of the gap in docs/internals/gaps.md. */
+  readonly heading: string;
+  readonly seeds: readonly number[];
+  readonly shows: RegExp;
+}
+
 export interface Scenario {
   readonly name: string;
   readonly why: string;
@@ -23,6 +31,7 @@ export interface Scenario {
   play(stage: Stage): void;
   /** Missing where the model or the adapter carries the rule, and where a mutation names the play. */
   readonly without?: Without;
+  readonly knownGap?: KnownGap;
 }
 
 export const one = (file: string, find: string, replace: string): readonly Replacement[] => [
