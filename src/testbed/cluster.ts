@@ -1,6 +1,6 @@
 /**
- * A real cluster on this machine: servers, the registry, one worker a server. Used by the demo, the integration tests
- * and the benchmark alike. Everything lives in one temporary folder, and `remove` leaves nothing.
+ * A real cluster on this machine: servers, the registry and one worker per server. The demo, the integration
+ * tests and the benchmark use it. All its files are in one temporary folder, which `remove` deletes.
  */
 
 import { chmodSync, chownSync, mkdtempSync, rmSync } from 'node:fs';
@@ -21,19 +21,19 @@ import { TestWorker } from './worker-process.js';
 export interface ClusterOptions {
   readonly nodes: number;
   readonly installation: PostgresInstallation;
-  /** JavaScript file of the command line. */
+  /** Path of the JavaScript file that implements the `pgkeeper` command. */
   readonly program: string;
-  /** The objects of another release: its migrations and its grants.sql. */
+  /** Installs the SQL objects of another release, from its migrations and its grants.sql. */
   readonly release?: { readonly migrations: string; readonly grants: string };
   readonly keepaliveTime?: string;
   readonly keepaliveCount?: number;
   /** synchronous_standby_names of every server; '' = asynchronous. */
   readonly syncNames?: string;
-  /** Further settings of every server. */
+  /** Extra settings for every server. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Of single servers. */
+  /** Extra settings by node name. */
   readonly settingsOf?: Readonly<Record<string, Readonly<Record<string, string>>>>;
-  /** Ports from here on; null = free ones. */
+  /** The first of consecutive ports; null = pick free ports. */
   readonly firstPort?: number | null;
   readonly host?: string;
   /** Address and network namespace of a node, for clusters of several hosts. */
@@ -42,16 +42,19 @@ export interface ClusterOptions {
     readonly port: number;
     readonly namespace: string;
   };
-  /** Further environment of a node's server and worker. */
+  /** Extra environment variables for a node's server and worker. */
   readonly environmentOf?: (name: string) => Readonly<Record<string, string>>;
-  /** Further words of every conninfo that leads to a node. */
+  /** Extra keywords for every conninfo that points to a node. */
   readonly keywordsOf?: (name: string) => Readonly<Record<string, string>>;
-  /** A tablespace of that name, which every server has in a folder of its own. */
+  /** Creates a tablespace of this name. Each server keeps it in a separate folder. */
   readonly tablespace?: string;
-  /** The workers' role is superuser. Default: only on PostgreSQL 14. */
+  /** Makes the workers' role a superuser. Default: only on PostgreSQL 14. */
   readonly superuser?: boolean;
   readonly progress?: (step: string) => void;
-  /** How the servers come to be, the registry on them and running, the first of `names` as master. Default: `makeServers`. */
+  /**
+   * Creates and starts the servers, with the registry installed and the first of `names` as master. Default:
+   * `makeServers`.
+   */
   readonly makeServers?: (cluster: TestCluster, names: readonly string[]) => Promise<void>;
 }
 
@@ -63,7 +66,7 @@ export interface TestNode {
 
 export const keeperRole = 'pgkeeper';
 
-/** A folder that a killed process leaves behind is found by its name. */
+/** The name has a fixed prefix, so that a folder left by a killed process can be found. */
 export function makeTestFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
   chmodSync(folder, 0o755);
@@ -72,7 +75,7 @@ export function makeTestFolder(): string {
   return folder;
 }
 
-/** As a DBA does it: initdb, the registry, a base copy for each standby. */
+/** Sets up the servers as a DBA would: initdb, the registry, and a base backup for each standby. */
 export async function makeServers(cluster: TestCluster, names: readonly string[]): Promise<void> {
   const [first = '', ...others] = names;
   const { tablespace, progress = () => undefined } = cluster.options;
@@ -114,7 +117,10 @@ export class TestCluster {
     return node;
   }
 
-  /** Servers, registry, workers, all nodes voters and the wish for synchronous replication in force. */
+  /**
+   * Creates servers, registry and workers. Returns when all nodes vote and the configured synchronous
+   * replication is in effect.
+   */
   async create(): Promise<void> {
     const progress = this.options.progress ?? (() => undefined);
     const names = Array.from({ length: this.options.nodes }, (_, i) => `n${i + 1}`);
@@ -126,10 +132,11 @@ export class TestCluster {
     await this.register(first, master);
     for (const node of this.nodes) node.worker.start();
     for (const name of names.slice(1)) await this.register(name, master);
-    // Only now: a server that waits for standbys it does not have yet acknowledges nothing.
-    const wish = this.options.syncNames ?? '';
-    if (wish !== '')
-      for (const { server } of this.nodes) await server.changeSettings({ synchronous_standby_names: wish });
+    // Enable synchronous replication last, because commits would wait for standbys that do not exist yet.
+    const syncNames = this.options.syncNames ?? '';
+    if (syncNames !== '')
+      for (const { server } of this.nodes)
+        await server.changeSettings({ synchronous_standby_names: syncNames });
     await this.untilSettled(first);
   }
 
@@ -168,7 +175,7 @@ export class TestCluster {
     return { host, port: first === null ? await freePort(host) : first + this.#nodes.size, namespace: null };
   }
 
-  /** Role, grants, objects: the way the README leads a DBA. */
+  /** Installs the role, its grants and the SQL objects, as the README describes. */
   async installRegistry(server: TestServer): Promise<void> {
     const superuser = this.options.superuser ?? server.installation.major < 15;
     const connection = { host: server.host, port: server.port, user: 'postgres', database: 'postgres' };
@@ -199,10 +206,13 @@ export class TestCluster {
     );
   }
 
-  /** Every registered node is a voter, follows, and the wished synchronous set is in force. */
+  /**
+   * Waits until every registered node votes, every standby streams, and the configured synchronous set is in
+   * effect.
+   */
   async untilSettled(masterName: string, boundMs = 60_000): Promise<void> {
     const { server } = this.node(masterName);
-    const wishes = (this.options.syncNames ?? '') !== '';
+    const wantsSync = (this.options.syncNames ?? '') !== '';
     await until(
       `the cluster of ${masterName} is settled`,
       async () => {
@@ -214,7 +224,7 @@ export class TestCluster {
              and c.master = $2 and not pg_is_in_recovery()
              and (select count(*) from pgkeeper.status where state like 'standby:connected%') >= (select count(*) from pgkeeper.node_info) - 1 as settled
            from pgkeeper.cluster_state c`,
-          [wishes, masterName],
+          [wantsSync, masterName],
         );
         return row?.settled === true;
       },
@@ -223,7 +233,10 @@ export class TestCluster {
     );
   }
 
-  /** The one server that takes writes now, or null. Frozen servers are not asked twice. */
+  /**
+   * Returns the server that accepts writes now, or null. Asks each server once, so a hung one costs one
+   * timeout.
+   */
   async master(): Promise<TestNode | null> {
     for (const node of this.nodes) {
       try {
@@ -233,7 +246,7 @@ export class TestCluster {
         );
         if (row?.ok === true) return node;
       } catch {
-        // Not this one.
+        // This server did not answer. Try the next.
       }
     }
     return null;
@@ -252,7 +265,7 @@ export class TestCluster {
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   }
 
-  /** For a signal handler that has no time to wait. */
+  /** Synchronous `remove`, for signal handlers. */
   removeNow(): void {
     for (const { worker } of this.nodes) worker.killNow();
     endEverythingIn(this.folder);
@@ -264,7 +277,7 @@ export class TestCluster {
     for (const { server } of this.nodes) releaseMemory(server.dataDirectory);
   }
 
-  /** What servers and workers said last, for a failed test. */
+  /** The last log lines of all servers and workers, for the report of a failed test. */
   logs(lines = 70): string {
     const logs = this.nodes.flatMap(({ name, worker, server }) => [
       { who: `${name} worker`, text: worker.log() },

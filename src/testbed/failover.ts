@@ -1,10 +1,10 @@
-/** One failover of a testbed as its clients and its workers saw it: used by the demo and the benchmark. */
+/** Runs one failover on a test cluster and times its steps. The demo and the benchmark use it. */
 import type { TestCluster, TestNode } from './cluster.js';
 import { until } from './until.js';
 import type { Acknowledged, Writer } from './writer.js';
 
 export interface FailoverStep {
-  /** What was done, for people. */
+  /** Description of the step, for display. */
   readonly what: string;
   readonly reason: string;
   /** ms since the master was killed or frozen. */
@@ -20,13 +20,13 @@ export interface Failover {
   readonly steps: readonly FailoverStep[];
 }
 
-/** The new master's decisions on its way, in their order. */
+/** The new master's decisions during a failover, in order. */
 const milestones: readonly (readonly [reason: string, what: string])[] = [
   ['node-lost', 'noticed that the master is gone'],
-  ['election-started', 'evidence complete: the others were asked'],
+  ['election-started', 'election started'],
   ['votes-held', 'majority of votes held'],
-  ['nodes-frozen', 'siblings re-pointed, nothing missing'],
-  ['promoting', 'votes proven once more, promotion sent'],
+  ['nodes-frozen', 'standbys re-pointed, no WAL missing'],
+  ['promoting', 'votes confirmed, promotion requested'],
   ['promoted', 'server left recovery'],
   ['epoch-established', 'new epoch on a majority'],
   ['master-ready', 'commits released'],
@@ -34,7 +34,7 @@ const milestones: readonly (readonly [reason: string, what: string])[] = [
 
 export type Fault = 'kill' | 'freeze';
 
-/** Strikes the master while `writer` writes, and waits for the first write acknowledged by somebody else. */
+/** Kills or freezes the master while `writer` writes. Waits until another server acknowledges a write. */
 export async function failOver(
   cluster: TestCluster,
   writer: Writer,

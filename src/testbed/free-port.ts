@@ -1,15 +1,18 @@
-/** Ports for servers of a testbed. */
+/** Finds free ports for test servers. */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import process from 'node:process';
 
 /**
- * Not among those the system gives to outgoing connections: a server that is down for a moment must find its port again, and
- * any session of its neighbours could have that one meanwhile.
+ * Test ports lie below the ephemeral range. Otherwise an outgoing connection could take the port of a server
+ * that is down for a moment.
  */
 const lowest = 10_240;
-/** Each process has so many of its own, since a port is chosen some time before a server listens on it. */
-const portsOfAProcess = 100;
+/**
+ * Each process reserves a range of this size, because a port is chosen some time before a server listens on
+ * it.
+ */
+const portsPerProcess = 100;
 
 /** The first port that the system may give to an outgoing connection. */
 function firstEphemeral(): number {
@@ -20,31 +23,31 @@ function firstEphemeral(): number {
   }
 }
 
-const slices = Math.max(1, Math.floor((firstEphemeral() - lowest) / portsOfAProcess));
+const slices = Math.max(1, Math.floor((firstEphemeral() - lowest) / portsPerProcess));
 let claimed: Promise<number> | undefined;
 let taken = 0;
 
-/** A port that nobody listens on now, another one at each call. */
+/** Returns a port that is free now. Each call returns a different one. */
 export async function freePort(host: string): Promise<number> {
   claimed ??= claimSlice();
   const first = await claimed;
-  for (let tries = 1; tries < portsOfAProcess; tries++) {
-    const port = first + 1 + (taken++ % (portsOfAProcess - 1));
+  for (let tries = 1; tries < portsPerProcess; tries++) {
+    const port = first + 1 + (taken++ % (portsPerProcess - 1));
     if (await listen(port, host, (server) => server.close())) return port;
   }
-  throw new Error(`no free port on ${host} from ${first} to ${first + portsOfAProcess - 1}`);
+  throw new Error(`no free port on ${host} from ${first} to ${first + portsPerProcess - 1}`);
 }
 
-/** By listening on its first port for as long as this process lives. */
+/** Reserves a range of ports by listening on its first port until this process exits. */
 async function claimSlice(): Promise<number> {
   for (let tries = 0; tries < slices; tries++) {
-    const first = lowest + ((process.pid + tries) % slices) * portsOfAProcess;
+    const first = lowest + ((process.pid + tries) % slices) * portsPerProcess;
     if (await listen(first, '127.0.0.1', (server) => server.unref())) return first;
   }
-  throw new Error(`every ${portsOfAProcess}th port from ${lowest} on is in use`);
+  throw new Error(`no free port range: every ${portsPerProcess}th port from ${lowest} up is in use`);
 }
 
-/** False where somebody else does. */
+/** Resolves to false if the port is in use. */
 function listen(port: number, host: string, then: (server: Server) => void): Promise<boolean> {
   const server = createServer();
   return new Promise((resolve, reject) => {

@@ -1,18 +1,21 @@
 /**
- * The rights of the workers' role, from deploy/grants.sql itself: an administrator runs that file with psql, the testbed runs
- * the same statement without it. No list of rights stands here.
+ * Reads the privileges of the workers' role from deploy/grants.sql. An administrator runs that file with
+ * psql. The testbed runs the same statement directly, so it needs no second list of privileges.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
 import { migrationsFolder } from '../postgres/migrations.js';
 
-/** The file beside `migrations/` in the package. */
+/** Path of deploy/grants.sql in the package. */
 export function grantsFile(): string {
   return join(dirname(migrationsFolder()), 'deploy', 'grants.sql');
 }
 
-/** Makes or completes the role. One text of several statements, to be sent as it is: its settings hold for its session only. */
+/**
+ * Returns SQL that creates the role or adds its missing privileges. Send it as one query, because it relies
+ * on session settings.
+ */
 export function grantsFor(
   role: string,
   options: { readonly withoutPassword: boolean },
@@ -20,7 +23,7 @@ export function grantsFor(
 ): string {
   const file = readFileSync(path, 'utf8');
   const start = file.search(/^do \$do\$$/m);
-  if (start < 0) throw new Error(`${path} holds no DO statement`);
+  if (start < 0) throw new Error(`${path} contains no DO statement`);
   return `set pg_keeper.grant_to = ${pg.escapeLiteral(role)};
 set pg_keeper.grant_without_password = '${options.withoutPassword ? 'on' : 'off'}';
 ${file.slice(start)}`;

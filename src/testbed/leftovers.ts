@@ -1,4 +1,7 @@
-/** Ends whatever still runs out of a test folder: the folder's name is unique, so nobody else's process is meant. And what killed servers leave in memory. */
+/**
+ * Cleans up after a test cluster: kills its remaining processes and frees their shared memory. Processes are
+ * matched by the test folder, whose name is unique, so no unrelated process is killed.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +17,7 @@ function pidsIn(folder: string): readonly number[] {
       const isInside =
         readlinkSync(`/proc/${entry}/cwd`).startsWith(folder) ||
         readFileSync(`/proc/${entry}/cmdline`, 'utf8').includes(`${folder}/`) ||
-        // A guard shows its title in place of its command line.
+        // A guard replaces its command line with a title, so look at the environment too.
         readFileSync(`/proc/${entry}/environ`, 'utf8').includes(`TESTBED_NODE=${folder}/`);
       return isInside ? [pid] : [];
     } catch {
@@ -23,7 +26,10 @@ function pidsIn(folder: string): readonly number[] {
   });
 }
 
-/** SIGKILL until a look finds nothing, or `boundMs` are over. Blocks: it serves signal handlers too. */
+/**
+ * Sends SIGKILL until no process is left or `boundMs` has passed. Synchronous, because signal handlers call
+ * it.
+ */
 export function endEverythingIn(folder: string, boundMs = 3000): void {
   const until = performance.now() + boundMs;
   for (let left = pidsIn(folder); left.length > 0 && performance.now() < until; left = pidsIn(folder)) {
@@ -31,20 +37,23 @@ export function endEverythingIn(folder: string, boundMs = 3000): void {
       try {
         process.kill(pid, 'SIGKILL');
       } catch {
-        // Ended meanwhile.
+        // The process has already exited.
       }
     }
   }
 }
 
-/** Line of postmaster.pid with the key and the id of the System V segment by which PostgreSQL locks its data directory. */
+/**
+ * The line of postmaster.pid that has the key and id of the System V segment that locks the data directory.
+ */
 const segmentLine = 6;
 /** Columns: key, id, permissions, size, creator, last user, attached. */
 const segmentTable = '/proc/sysvipc/shm';
 
 /**
- * A killed server leaves that segment to the next one in its data directory, and a system has 4096 of them. Before the directory of a
- * server that is dead is removed. Nothing where another server has come by that id, or the system does not tell.
+ * Removes the System V segment of a killed server. Call it before deleting the data directory. Only the next
+ * server in that directory would free the segment, and a system has only 4096. Does nothing if another server
+ * now uses the id, or if the system does not list its segments.
  */
 export function releaseMemory(dataDirectory: string): void {
   const pidFile = join(dataDirectory, 'postmaster.pid');

@@ -1,8 +1,8 @@
-/** Folders of the user who runs the testbed's servers. */
+/** Creates folders owned by the user who runs the test servers. */
 import { chownSync, mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** A new one, of the same user as the one around it. */
+/** Creates a folder with the same owner as its parent. */
 export function freshFolder(parent: string, name: string): string {
   const folder = join(parent, name);
   mkdirSync(folder, { mode: 0o755 });

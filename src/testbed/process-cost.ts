@@ -1,4 +1,4 @@
-/** What a process costs: CPU seconds so far and resident memory now. Linux. */
+/** Reads the CPU time and the resident memory of a process. Linux only. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 

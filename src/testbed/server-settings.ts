@@ -1,4 +1,4 @@
-/** Settings of every server of a testbed: small ones, in which what failover needs is on. */
+/** Settings of every test server: small memory use, and everything that failover needs. */
 export const baseSettings: Readonly<Record<string, string>> = {
   wal_level: 'replica',
   hot_standby: 'on',
@@ -8,7 +8,8 @@ export const baseSettings: Readonly<Record<string, string>> = {
   wal_keep_size: '256MB',
   max_slot_wal_keep_size: '2GB',
   shared_buffers: '16MB',
-  // Within the data directory, and first within the server's own memory: killed, a server leaves nothing in /dev/shm.
+  // Use preallocated memory first, then files in the data directory, so a killed server leaves nothing in
+  // /dev/shm.
   dynamic_shared_memory_type: 'mmap',
   min_dynamic_shared_memory: '2MB',
   max_wal_size: '1GB',

@@ -1,6 +1,6 @@
 /**
- * One real PostgreSQL server of a testbed: made, started, killed, frozen, thawed, removed. Runs as an ordinary user
- * when this process is root, since PostgreSQL refuses root.
+ * One real PostgreSQL server that a test can create, start, kill, freeze, thaw and remove. If this process is
+ * root, the server runs as an ordinary user, because PostgreSQL refuses to run as root.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
@@ -21,23 +21,23 @@ import { until } from './until.js';
 
 export interface ServerOptions {
   readonly name: string;
-  /** Data directory, log and socket are made in a folder of that name here. */
+  /** Parent folder. The data directory, log and socket go into a subfolder named after the server. */
   readonly folder: string;
   readonly port: number;
   readonly host: string;
   readonly installation: PostgresInstallation;
   /** Network namespace the server lives in; null = this process's. Needs root. */
   readonly namespace?: string | null;
-  /** Further lines of postgresql.conf. */
+  /** Extra lines for postgresql.conf. */
   readonly settings: Readonly<Record<string, string>>;
-  /** Of its programs and its worker. */
+  /** Extra environment variables for the server's programs and its worker. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Further words of every conninfo that leads here. */
+  /** Extra keywords for every conninfo that points to this server. */
   readonly keywords?: Readonly<Record<string, string>>;
 }
 
 const commandBoundMs = 60_000;
-/** A frozen server accepts and never answers. */
+/** Timeout for a reply. A frozen server accepts connections but never answers. */
 const answerBoundMs = 5000;
 
 export class TestServer {
@@ -68,7 +68,7 @@ export class TestServer {
     if (!existsSync(this.folder)) freshFolder(options.folder, options.name);
   }
 
-  /** Superuser over TCP; the testbed's servers trust the loopback. */
+  /** A TCP conninfo, by default for the superuser. Test servers use trust authentication. */
   conninfo(user = 'postgres', database = 'postgres'): string {
     const words = `host=${this.host} port=${this.port} user=${user} dbname=${database}`;
     return withKeywords(words, this.#keywords);
@@ -108,7 +108,10 @@ export class TestServer {
     if (this.isRunning()) await this.query('select pg_reload_conf()');
   }
 
-  /** A standby of `source`, streaming under this server's name; not started yet. Tablespaces: OLD=NEW. */
+  /**
+   * Makes this server a standby of `source` by a base backup, without starting it. `tablespaces` are OLD=NEW
+   * mappings.
+   */
   async copyOf(source: TestServer, user: string, tablespaces: readonly string[] = []): Promise<void> {
     await copyFrom({
       source: source.conninfo(user),
@@ -119,7 +122,7 @@ export class TestServer {
     await this.becomeStandbyOf(source, user);
   }
 
-  /** The data directory holds a copy of `source`; not started yet. */
+  /** Configures an existing copy of `source` as its standby, without starting it. */
   async becomeStandbyOf(source: TestServer, user: string): Promise<void> {
     await this.writeSettings();
     changeConfiguration(join(this.dataDirectory, 'postgresql.auto.conf'), {
@@ -130,7 +133,7 @@ export class TestServer {
     replaceFile(join(this.dataDirectory, 'standby.signal'), '');
   }
 
-  /** What a standby needs to stream from here under a name, which may hold anything. */
+  /** The primary_conninfo for streaming from this server. `applicationName` may contain any character. */
   #conninfoFor(applicationName: string, user: string): string {
     return withKeywords(`host=${this.host} port=${this.port} user=${user}`, {
       ...this.#keywords,
@@ -138,7 +141,10 @@ export class TestServer {
     });
   }
 
-  /** A running standby streams from another server, or under another name, or (null) from nobody. Returns when it does. */
+  /**
+   * Re-points a running standby to `source` (null = no upstream), optionally under another name. Waits until
+   * that takes effect.
+   */
   async follow(source: TestServer | null, applicationName = this.name, user = 'postgres'): Promise<void> {
     const conninfo = source === null ? '' : source.#conninfoFor(applicationName, user);
     const [before] = await this.query<{ pid: number }>('select pid from pg_stat_wal_receiver');
@@ -172,7 +178,7 @@ export class TestServer {
     return existsSync(this.dataDirectory) && serverProcesses(this.dataDirectory).length > 0;
   }
 
-  /** SIGKILL to all its processes in one go, as if the power went. Returns when the signals are sent. */
+  /** Sends SIGKILL to all the server's processes, like a power failure. Does not wait for them to exit. */
   kill(): void {
     this.#signal('SIGKILL');
   }
@@ -190,12 +196,12 @@ export class TestServer {
       try {
         process.kill(pid, signal);
       } catch {
-        // Ended meanwhile.
+        // The process has already exited.
       }
     }
   }
 
-  /** A session of the caller, who ends it. */
+  /** Opens a session. The caller must close it. */
   async connect(user = 'postgres', database = 'postgres'): Promise<pg.Client> {
     const client = new pg.Client({
       host: this.host,
@@ -224,7 +230,7 @@ export class TestServer {
     }
   }
 
-  /** For what is asked again and again: on a session that is kept, since each new one is a new process of the server. */
+  /** Like `query`, but reuses one session. Use it for polling, because each new session forks a backend. */
   async look<Row extends pg.QueryResultRow>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
     const result = await this.#session.run(this.conninfo(), answerBoundMs, (client) =>
       queryWithDeadline(client, text, values, answerBoundMs),
@@ -232,7 +238,7 @@ export class TestServer {
     return result.rows as Row[];
   }
 
-  /** Idempotent. Also ends a server that a worker started again meanwhile. */
+  /** Idempotent. Also kills a server that a worker has restarted in the meantime. */
   async remove(): Promise<void> {
     if (this.#removed) return;
     this.#removed = true;
@@ -258,19 +264,19 @@ export class TestServer {
       throw new Error(`${this.name}: ${describeFailure(name, result, commandBoundMs)}${this.lastLog()}`);
   }
 
-  /** Entering a namespace needs root, so the user changes only after it. */
+  /** Drops privileges after entering the namespace, because entering needs root. */
   #asOwner(): readonly string[] {
     const { uid, gid } = statSync(this.folder);
     return ['setpriv', `--reuid=${uid}`, `--regid=${gid}`, '--clear-groups'];
   }
 
-  /** All it has said. */
+  /** The whole server log. */
   log(): string {
     const path = join(this.folder, 'postgres.log');
     return existsSync(path) ? readFileSync(path, 'utf8').trim() : '';
   }
 
-  /** For error messages. */
+  /** The last lines of the log, for error messages. */
   lastLog(): string {
     return `\n${this.log().split('\n').slice(-8).join('\n')}`;
   }

@@ -1,10 +1,10 @@
-/** Waiting for what comes in its own time. */
+/** Polls for a condition, with a timeout. */
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** Waits until `look` gives a value; its last error or `what` is in the failure. */
+/** Waits until `probe` returns a value. The timeout error includes `what` and the last error of `probe`. */
 export async function until<T>(
   what: string,
-  look: () => T | null | undefined | false | Promise<T | null | undefined | false>,
+  probe: () => T | null | undefined | false | Promise<T | null | undefined | false>,
   boundMs = 30_000,
   everyMs = 50,
 ): Promise<T> {
@@ -12,12 +12,13 @@ export async function until<T>(
   let last = '';
   for (;;) {
     try {
-      const value = await look();
+      const value = await probe();
       if (value !== null && value !== undefined && value !== false) return value;
     } catch (error) {
       last = error instanceof Error ? `: ${error.message}` : '';
     }
-    if (performance.now() > end) throw new Error(`waited ${boundMs} ms in vain until ${what}${last}`);
+    if (performance.now() > end)
+      throw new Error(`timed out after ${boundMs} ms waiting until ${what}${last}`);
     await delay(everyMs);
   }
 }

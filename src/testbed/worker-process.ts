@@ -1,4 +1,4 @@
-/** One `pgkeeper worker` as a child process, its JSON log kept in a file and readable as decisions. */
+/** Runs one `pgkeeper worker` as a child process, and reads its decisions from its JSON log file. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ export interface WorkerOptions {
 
 export class TestWorker {
   readonly logPath: string;
-  /** What the next start runs. */
+  /** The program that the next `start` runs. */
   program: string;
   readonly #options: WorkerOptions;
   #child: ChildProcess | null = null;
@@ -39,7 +39,7 @@ export class TestWorker {
     return this.#child?.pid ?? null;
   }
 
-  /** What follows the program on its command line. */
+  /** The worker's command-line arguments. */
   get command(): readonly string[] {
     const { server, conninfo } = this.#options;
     return [
@@ -71,10 +71,10 @@ export class TestWorker {
     closeSync(log);
   }
 
-  /** Nothing of the caller's PostgreSQL settings reaches a testbed. */
+  /** Leaves out the caller's PG* and PGKEEPER_* variables, so that they cannot affect a test. */
   #environment(): NodeJS.ProcessEnv {
     const own = Object.entries(process.env).filter(([name]) => !/^(PG|PGKEEPER_)/.test(name));
-    // A mark by which what the worker starts can be found.
+    // TESTBED_NODE lets the cleanup find the processes that the worker starts.
     const { environment, folder } = this.#options.server;
     return { ...Object.fromEntries(own), ...environment, TESTBED_NODE: folder };
   }
@@ -97,10 +97,10 @@ export class TestWorker {
 
   async kill(): Promise<void> {
     this.killNow();
-    await until('the worker is gone', () => !this.isRunning(), 10_000, 5);
+    await until('the worker has exited', () => !this.isRunning(), 10_000, 5);
   }
 
-  /** As systemd would: SIGTERM. Resolves with its exit code. */
+  /** Sends SIGTERM, as systemd does. Resolves to the exit code. */
   async stop(boundMs = 15_000): Promise<number | null> {
     this.signal('SIGTERM');
     await until('the worker has stopped', () => !this.isRunning(), boundMs, 5);

@@ -1,7 +1,7 @@
 /**
- * A client that writes all the time and remembers what was acknowledged by whom and when. Following: to whichever
- * server takes writes, as a multi-host conninfo with target_session_attrs=read-write would find it. Pinned: to one server
- * only, so that an acknowledgement of a deposed master would show.
+ * A client that writes continuously and records which server acknowledged each write, and when. Given several
+ * servers, it writes to the writable one, like a multi-host conninfo with target_session_attrs=read-write.
+ * Given one server, it stays there, which exposes any acknowledgement by a deposed master.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
@@ -11,7 +11,9 @@ import type { TestServer } from './server.js';
 export interface Acknowledged {
   readonly id: number;
   readonly server: string;
-  /** Start of the server that acknowledged: one that was deposed is master again only after a restart. */
+  /**
+   * Start time of the acknowledging server. A deposed master can become master again only after a restart.
+   */
   readonly serverStart: string;
   /** When the write was sent and its acknowledgement seen, performance.now(). */
   readonly sentAt: number;
@@ -26,16 +28,21 @@ export interface WriterOptions {
   readonly number: number;
   /** Pause between writes, ms. */
   readonly pauseMs: number;
-  /** Pause between two questions whether a server takes writes, ms. */
+  /** Pause between checks of whether a server is writable, ms. */
   readonly pollMs?: number;
-  /** A server that acknowledges nothing for so long is given up, as tcp_user_timeout or a statement's timeout would. */
+  /**
+   * The writer leaves a server that acknowledges nothing for this long, like tcp_user_timeout or a statement
+   * timeout.
+   */
   readonly patienceMs?: number;
 }
 
 export const writesTable = 'pgkeeper_writes';
 const idsPerWriter = 100_000_000;
 const connectBoundMs = 1000;
-/** A server that refuses starts a process for every attempt: one that is stopping is not to be kept busy by that. */
+/**
+ * Pause after a failed connection. Every attempt forks a process, which would keep a stopping server busy.
+ */
 const refusedPauseMs = 200;
 const defaults = { pollMs: 10, patienceMs: 1000 };
 
@@ -70,7 +77,7 @@ export class Writer {
     this.#done ??= this.#run();
   }
 
-  /** From the next search for the master on it is asked, too. */
+  /** Includes `server` in future searches for the master. */
   add(server: WriteTarget): void {
     this.#servers.push(server);
   }
@@ -81,7 +88,7 @@ export class Writer {
     await this.#done;
   }
 
-  /** First write sent and acknowledged after `since`; null = none yet. */
+  /** The first write acknowledged after `since` by a server other than `except`; null = none yet. */
   firstSince(since: number, except: string | null = null): Acknowledged | null {
     return this.acknowledged.find(({ at, server }) => at > since && server !== except) ?? null;
   }
@@ -93,7 +100,7 @@ export class Writer {
       try {
         await this.#write(session);
       } catch {
-        // Lost in doubt: it may or may not be there. Only acknowledged ones are counted.
+        // The outcome of this write is unknown. Only acknowledged writes are counted.
       } finally {
         this.#close(session.client);
       }
@@ -113,7 +120,7 @@ export class Writer {
     }
   }
 
-  /** One loop a server, all at once; the first that finds itself writable wins. */
+  /** Polls all servers in parallel, and returns a session on the first writable one. */
   #findMaster(): Promise<Session | null> {
     const servers = [...this.#servers];
     return new Promise((resolve) => {
@@ -149,7 +156,7 @@ export class Writer {
           await delay(this.#options.pollMs);
         }
       } catch {
-        // Refused, cut or silent: try again.
+        // The connection was refused, lost or timed out. Retry.
       }
       this.#close(client);
       if (!isOver()) await delay(refusedPauseMs);
@@ -193,19 +200,19 @@ async function withBound<T>(promise: Promise<T>, boundMs: number): Promise<T> {
 
 export interface WriteAudit {
   readonly acknowledged: number;
-  /** Acknowledged, and not in the table of the server asked. */
+  /** Ids that were acknowledged but are missing on the audited server. */
   readonly lost: readonly number[];
   /** For how long two servers acknowledged at the same time, ms; 0 = never. */
   readonly overlapMs: number;
 }
 
-/** Counts every acknowledged row on `server`, and compares the times of the servers' acknowledgements. */
+/** Checks that every acknowledged row is on `server`, and measures any overlap between masters. */
 export async function auditWrites(writers: readonly Writer[], server: TestServer): Promise<WriteAudit> {
   const all = writers.flatMap((writer) => writer.acknowledged);
   return { acknowledged: all.length, lost: await auditRows(all, server), overlapMs: overlapOf(all) };
 }
 
-/** Those of `acknowledged` that are not on `server`. */
+/** Returns the ids of the acknowledged rows that are missing on `server`. */
 export async function auditRows(
   acknowledged: readonly Acknowledged[],
   server: TestServer,
@@ -216,24 +223,26 @@ export async function auditRows(
 }
 
 /**
- * For how long a deposed server went on writing: from the first acknowledgement of the server that came after it to its own
- * last write. A server that was restarted counts as another one. A write is known to lie somewhere between its sending and
- * its acknowledgement, and counts with the latter, unless it is none of `missing`, the rows that the last master lacks: what
- * that one has was written before it was promoted, however late a server that stood still told its client so.
+ * Measures how long a deposed master kept writing: from its successor's first acknowledgement to its own last
+ * write. A restarted server counts as a different one. A write happens between its sending and its
+ * acknowledgement, and normally counts at the acknowledgement. If `missing` (the rows that the final master
+ * lacks) is given, all other rows count at their sending. The final master received those before its
+ * promotion, however late a frozen server acknowledged them.
  */
 export function overlapOf(all: readonly Acknowledged[], missing: ReadonlySet<number> | null = null): number {
-  const reigns = new Map<string, { readonly server: string; first: number; last: number }>();
-  // In the order of sending: a server that stood still may tell of its last write when the next one writes already.
+  const terms = new Map<string, { readonly server: string; first: number; last: number }>();
+  // Sort by send time, because a frozen server may acknowledge its last write after its successor has begun
+  // writing.
   for (const { id, server, serverStart, sentAt, at } of [...all].sort((a, b) => a.sentAt - b.sentAt)) {
     const written = missing === null || missing.has(id) ? at : sentAt;
-    const reign = reigns.get(`${server} ${serverStart}`);
-    if (reign === undefined) reigns.set(`${server} ${serverStart}`, { server, first: at, last: written });
+    const term = terms.get(`${server} ${serverStart}`);
+    if (term === undefined) terms.set(`${server} ${serverStart}`, { server, first: at, last: written });
     else {
-      reign.first = Math.min(reign.first, at);
-      reign.last = Math.max(reign.last, written);
+      term.first = Math.min(term.first, at);
+      term.last = Math.max(term.last, written);
     }
   }
-  const inOrder = [...reigns.values()];
+  const inOrder = [...terms.values()];
   const overlaps = inOrder.flatMap((next, i) =>
     inOrder
       .slice(0, i)

@@ -1,4 +1,4 @@
-/** `npm run bench`: whole-cluster figures over repeated runs on this machine. --help shows the options. */
+/** `npm run bench`: measures a whole cluster over repeated runs on this machine. --help shows the options. */
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -80,7 +80,9 @@ async function withCluster<T>(
   }
 }
 
-/** The next fault comes when every vote may be given again: a server votes only once it is older than lease_ttl. */
+/**
+ * Waits between faults until all servers can vote again. A server votes only once it has run for lease_ttl.
+ */
 async function repeatFaults(fault: Fault, times: number, figures: Figure[]): Promise<void> {
   if (times === 0) return;
   const outages: number[] = [];
@@ -109,7 +111,10 @@ async function repeatFaults(fault: Fault, times: number, figures: Figure[]): Pro
   figures.push({ name: `${what}: acknowledged rows lost, all runs`, unit: 'rows', values: [lost] });
 }
 
-/** On purpose, with synchronous replication on: from the request, and from the last row of the old master, to the next row. */
+/**
+ * Measures switchovers with synchronous replication on: from the old master's last write to the new master's
+ * first.
+ */
 async function repeatSwitchovers(times: number, figures: Figure[]): Promise<void> {
   if (times === 0) return;
   const outages: number[] = [];
@@ -147,7 +152,7 @@ function collect(failover: Failover, steps: Map<string, number[]>): void {
   for (const { what, atMs } of failover.steps) steps.set(what, [...(steps.get(what) ?? []), atMs]);
 }
 
-/** A settled cluster at default settings (keepalive 5 s x 3), nobody writing. */
+/** Measures a settled cluster with default settings (keepalive 5 s x 3) and no writes. */
 async function idle(seconds: number, figures: Figure[]): Promise<void> {
   await withCluster('5s', async (cluster) => {
     await delay(5000);
@@ -169,7 +174,7 @@ async function idle(seconds: number, figures: Figure[]): Promise<void> {
   });
 }
 
-/** What heartbeats and workers take from a client: single-row commits a second with the workers running and without. */
+/** Measures what the workers cost a client: single-row commits per second, with and without them. */
 async function heartbeatCost(figures: Figure[]): Promise<void> {
   await withCluster('1s', async (cluster, writer) => {
     writer.start();
@@ -180,7 +185,7 @@ async function heartbeatCost(figures: Figure[]): Promise<void> {
     };
     await delay(2000);
     const withWorkers = await rate();
-    // The guards too: that of the master would end its server.
+    // Kill the guards too, or the master's guard would kill its server.
     await Promise.all(cluster.nodes.map(({ worker }) => worker.stop()));
     cluster.nodes.forEach(killGuards);
     const without = await rate();

@@ -1,4 +1,7 @@
-/** Wall clocks that jump under server, worker and guard of a host. Monotonic clocks go on as they do on real hosts. */
+/**
+ * Wall-clock jumps for the server, worker and guard of a host. Monotonic clocks are unaffected, as on real
+ * hosts.
+ */
 import { faultSuite, takenOver } from '../support/fault-suite.js';
 import { WallClocks, whyNoWallClocks } from '../support/wall-clocks.js';
 
@@ -10,7 +13,7 @@ const hour = 3600;
 const setClock = ({ name }: { readonly name: string }, seconds: number) => clocks?.set(name, seconds);
 
 faultSuite(
-  'clocks of three hosts',
+  'clock jumps on three hosts',
   { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)', environmentOf: (name) => clocks?.environmentOf(name) ?? {} },
   (step) => {
     step('clock of the master one hour ahead', { whyNot }, async (scene) => {
@@ -20,27 +23,31 @@ faultSuite(
       return { master: 'same', codes: [] };
     });
 
-    step('clock of the master back by two hours', { whyNot }, async (scene) => {
+    step('clock of the master set back two hours', { whyNot }, async (scene) => {
       scene.strike();
       setClock(scene.master, -hour);
       await scene.lasting(5000);
       return { master: 'same', codes: [] };
     });
 
-    step('clocks of both standbys one hour back', { whyNot }, async (scene) => {
+    step('clocks of both standbys set back one hour', { whyNot }, async (scene) => {
       scene.strike();
       for (const node of scene.standbys) setClock(node, -hour);
       await scene.lasting(5000);
       return { master: 'same', codes: [] };
     });
 
-    step('clocks of both standbys ahead by two hours, and the master crashes', { whyNot }, async (scene) => {
-      scene.strike();
-      for (const node of scene.standbys) setClock(node, hour);
-      await scene.lasting(500);
-      await scene.crashMaster('server');
-      return takenOver(scene, ['master-crashed', 'master-ready']);
-    });
+    step(
+      'clocks of both standbys set ahead two hours, then the master crashes',
+      { whyNot },
+      async (scene) => {
+        scene.strike();
+        for (const node of scene.standbys) setClock(node, hour);
+        await scene.lasting(500);
+        await scene.crashMaster('server');
+        return takenOver(scene, ['master-crashed', 'master-ready']);
+      },
+    );
 
     step('clocks of all hosts an hour apart, and the master is cut off', { whyNot }, async (scene) => {
       scene.strike();
@@ -51,7 +58,7 @@ faultSuite(
     });
 
     step(
-      'master cut off, and a standby’s clock set back by an hour in the lease',
+      'master cut off, and a standby’s clock set back an hour during the lease',
       { whyNot },
       async (scene) => {
         scene.strike();
@@ -61,15 +68,19 @@ faultSuite(
       },
     );
 
-    step('the same while an answer of that standby is on its way', { whyNot }, async (scene) => {
-      const standby = scene.standby(0);
-      scene.strike();
-      // TCP sends no keepalives while it sends something again.
-      scene.hosts.cutOneWay(standby.name, scene.master.name);
-      await scene.lasting(800);
-      scene.hosts.isolate(scene.master.name);
-      setClock(standby, -3 * hour);
-      return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
-    });
+    step(
+      'master cut off, and a standby’s clock set back while its reply is in flight',
+      { whyNot },
+      async (scene) => {
+        const standby = scene.standby(0);
+        scene.strike();
+        // TCP sends no keepalives while it retransmits.
+        scene.hosts.cutOneWay(standby.name, scene.master.name);
+        await scene.lasting(800);
+        scene.hosts.isolate(scene.master.name);
+        setClock(standby, -3 * hour);
+        return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
+      },
+    );
   },
 );

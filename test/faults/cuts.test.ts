@@ -1,4 +1,6 @@
-/** Links of the master of three hosts cut, in silence and with refusals, both ways and one way. */
+/**
+ * Network partitions among three hosts: dropped packets and refused connections, in both directions or one.
+ */
 import type { TestNode } from '../../src/testbed/cluster.js';
 import type { FaultScene } from '../support/fault-scene.js';
 import { faultSuite, takenOver } from '../support/fault-suite.js';
@@ -7,8 +9,8 @@ import { whyNoFirewall } from '../support/hosts.js';
 const others = ({ cluster }: FaultScene, node: TestNode) =>
   cluster.nodes.map(({ name }) => name).filter((name) => name !== node.name);
 
-faultSuite('cuts of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
-  step('master cut off from all, in silence', {}, async (scene) => {
+faultSuite('partitions of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
+  step('master cut off from all, packets dropped', {}, async (scene) => {
     scene.strike();
     scene.hosts.isolate(scene.master.name);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed', 'server-retired']);
@@ -36,13 +38,13 @@ faultSuite('cuts of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' },
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
   });
 
-  step('one way: nothing that the master sends arrives', {}, async (scene) => {
+  step('one-way cut: all packets from the master are dropped', {}, async (scene) => {
     scene.strike();
     for (const name of others(scene, scene.master)) scene.hosts.cutOneWay(scene.master.name, name);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
   });
 
-  step('one way: nothing arrives at the master', {}, async (scene) => {
+  step('one-way cut: all packets to the master are dropped', {}, async (scene) => {
     scene.strike();
     for (const name of others(scene, scene.master)) scene.hosts.cutOneWay(name, scene.master.name);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
@@ -56,14 +58,18 @@ faultSuite('cuts of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' },
     return { master: 'same', codes: ['master-suspected', 'master-seen-by-peer'] };
   });
 
-  step('link between the master and one standby refused', { whyNot: whyNoFirewall() }, async (scene) => {
-    scene.strike();
-    scene.hosts.refuse(scene.master.name, scene.standby(0).name);
-    await scene.lasting(6000);
-    return { master: 'same', codes: ['master-crashed', 'master-seen-by-peer'] };
-  });
+  step(
+    'connections between the master and one standby refused',
+    { whyNot: whyNoFirewall() },
+    async (scene) => {
+      scene.strike();
+      scene.hosts.refuse(scene.master.name, scene.standby(0).name);
+      await scene.lasting(6000);
+      return { master: 'same', codes: ['master-crashed', 'master-seen-by-peer'] };
+    },
+  );
 
-  step('one way: nothing that one standby sends arrives anywhere', {}, async (scene) => {
+  step('one-way cut: all packets from one standby are dropped', {}, async (scene) => {
     const [mute] = scene.standbys;
     scene.strike();
     for (const name of others(scene, scene.standby(0))) scene.hosts.cutOneWay(mute?.name ?? '', name);

@@ -1,4 +1,4 @@
-/** Disks that are frozen, slow or full. Each node has one for pg_wal, and one for its data and its logs. */
+/** Frozen, slow or full disks. Each node has one disk for pg_wal, and one for its data and logs. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, symlinkSync } from 'node:fs';
@@ -53,9 +53,9 @@ async function diskInStatus(asked: TestNode, node: TestNode): Promise<string | n
   return (JSON.parse(out) as ClusterStatus).nodes.find(({ name }) => name === node.name)?.disk;
 }
 
-/** `status` and `check` name the trouble on another host than the one that has it. */
+/** Asserts that `status` and `check`, run on `asked`, report the disk problem of `node`. */
 async function assertReported(asked: TestNode, node: TestNode, trouble: string, text: RegExp): Promise<void> {
-  await until(`status says ${trouble}`, async () => (await diskInStatus(asked, node)) === trouble);
+  await until(`status reports ${trouble}`, async () => (await diskInStatus(asked, node)) === trouble);
   const { code, out } = await pgkeeper(['check', '-d', asked.server.conninfo()]);
   assert.match(out, text);
   assert.equal(code, 1);
@@ -76,7 +76,7 @@ async function synchronousStandby({ master, cluster }: FaultScene): Promise<Test
 }
 
 faultSuite(
-  'disks that are frozen, slow or full',
+  'frozen, slow and full disks',
   {
     nodes: 3,
     syncNames: 'FIRST 1 (n1, n2, n3)',
@@ -109,7 +109,10 @@ faultSuite(
           // With its WAL on another disk, the standby may go on confirming commits.
           if (place === 'wal') assert.notEqual(await synchronousStandby(scene), standby);
         });
-        await until('status is clear', async () => (await diskInStatus(scene.master, standby)) === null);
+        await until(
+          'status reports no disk problem',
+          async () => (await diskInStatus(scene.master, standby)) === null,
+        );
         return { master: 'same', codes: [] };
       });
     }
@@ -126,7 +129,7 @@ faultSuite(
       return { master: 'same', codes: [] };
     });
 
-    step('both disks of the master frozen; its worker is stopped and started', { whyNot }, (scene) =>
+    step('both disks of the master frozen, and its worker restarted', { whyNot }, (scene) =>
       diskOf(scene.master, 'data').whileFrozen(() =>
         diskOf(scene.master, 'wal').whileFrozen(async () => {
           scene.strike();
@@ -168,7 +171,7 @@ faultSuite(
         assert.ok(serverProcesses(server.dataDirectory).every(countsAsEnded));
         return expected;
       });
-      await until('the guard has marked the server', () => isMarkedFenced(server.dataDirectory));
+      await until('the guard has fenced the server', () => isMarkedFenced(server.dataDirectory));
       return expected;
     });
 

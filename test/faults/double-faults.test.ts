@@ -1,9 +1,9 @@
-/** Two things go wrong at once. */
+/** Two faults at the same time. */
 import { until } from '../../src/testbed/until.js';
 import { faultSuite, takenOver } from '../support/fault-suite.js';
 
 faultSuite('two faults at once', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
-  step('master’s host dead for 8 s, and the link between the standbys cut', {}, async (scene) => {
+  step('master’s host down for 8 s, and the link between the standbys cut', {}, async (scene) => {
     scene.strike();
     await scene.killAll(scene.master);
     scene.hosts.cut(scene.standby(0).name, scene.standby(1).name);
@@ -12,7 +12,7 @@ faultSuite('two faults at once', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, 
     return takenOver(scene, ['no-majority', 'master-ready']);
   });
 
-  step('server of the master crashed, and the link between the standbys cut', {}, async (scene) => {
+  step('master’s server crashes, and the link between the standbys is cut', {}, async (scene) => {
     scene.strike();
     scene.master.server.kill();
     scene.hosts.cut(scene.standby(0).name, scene.standby(1).name);
@@ -37,23 +37,23 @@ faultSuite('two faults at once', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, 
     return takenOver(scene, ['no-majority', 'master-ready']);
   });
 
-  step('master cut off, and the worker of a standby dead', {}, async (scene) => {
+  step('master cut off, and a standby’s worker killed', {}, async (scene) => {
     scene.strike();
     await scene.standby(0).worker.kill();
     scene.hosts.isolate(scene.master.name);
     return takenOver(scene, ['master-suspected', 'master-ready']);
   });
 
-  step('master cut off, and a standby crashes in the election', {}, async (scene) => {
+  step('master cut off, and a standby crashes during the election', {}, async (scene) => {
     scene.strike();
     scene.hosts.isolate(scene.master.name);
     const isElecting = () => scene.decided('votes-held') > 0;
-    await until('somebody holds a majority', isElecting, 30_000, 2);
+    await until('a candidate holds a majority', isElecting, 30_000, 2);
     scene.standby(0).server.kill();
     return takenOver(scene, ['master-suspected', 'master-ready']);
   });
 
-  step('the next master crashes as soon as it writes', {}, async (scene) => {
+  step('the new master crashes right after its first write', {}, async (scene) => {
     await scene.crashMaster('server');
     const next = await scene.untilTakenOver();
     next.server.kill();
@@ -62,11 +62,11 @@ faultSuite('two faults at once', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, 
     return { master: 'either', codes: ['server-crashed', 'master-ready'] };
   });
 
-  step('the next master dies between promotion and the first row', {}, async (scene) => {
+  step('the new master dies between its promotion and its first write', {}, async (scene) => {
     scene.strike();
     scene.master.server.kill();
     const promoted = await until(
-      'somebody is promoted',
+      'a standby is promoted',
       () =>
         scene.standbys.find(({ worker }) => worker.decisions().at(-1)?.reason === 'promoted') ??
         (scene.decided('master-ready') > 0 ? scene.standby(0) : null),
@@ -80,14 +80,14 @@ faultSuite('two faults at once', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, 
     return { master: 'either', codes: ['server-crashed', 'master-ready'] };
   });
 
-  step('servers of all three hosts crash at once', {}, async (scene) => {
+  step('all three servers crash at once', {}, async (scene) => {
     scene.strike();
     for (const { server } of scene.cluster.nodes) server.kill();
     await scene.untilWriting();
     return { master: 'either', codes: ['server-crashed'] };
   });
 
-  step('power cut on all three hosts: workers and servers start again after 3 s', {}, async (scene) => {
+  step('power failure on all three hosts; workers and servers restart after 3 s', {}, async (scene) => {
     scene.strike();
     await Promise.all(scene.cluster.nodes.map((node) => scene.killAll(node)));
     await scene.lasting(3000);

@@ -3,15 +3,15 @@ import { faultSuite, takenOver } from '../support/fault-suite.js';
 
 const names = ['n1', 'n2', 'n3', 'n4', 'n5'];
 
-faultSuite('splits of five hosts', { nodes: 5, syncNames: `ANY 2 (${names.join(', ')})` }, (step) => {
-  step('master and one standby cut off from three', { quick: true }, async (scene) => {
+faultSuite('partitions of five hosts', { nodes: 5, syncNames: `ANY 2 (${names.join(', ')})` }, (step) => {
+  step('master and one standby cut off from the other three', { quick: true }, async (scene) => {
     const [beside, ...others] = scene.standbys.map(({ name }) => name);
     scene.strike();
     scene.hosts.split([scene.master.name, beside ?? ''], others);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed', 'server-retired']);
   });
 
-  step('master and two standbys cut off from two', {}, async (scene) => {
+  step('master and two standbys cut off from the other two', {}, async (scene) => {
     const [one, two, ...others] = scene.standbys.map(({ name }) => name);
     scene.strike();
     scene.hosts.split([scene.master.name, one ?? '', two ?? ''], others);
@@ -19,13 +19,13 @@ faultSuite('splits of five hosts', { nodes: 5, syncNames: `ANY 2 (${names.join('
     return { master: 'same', codes: ['master-suspected', 'no-majority'] };
   });
 
-  step('master alone cut off from four', {}, async (scene) => {
+  step('master cut off from the other four', {}, async (scene) => {
     scene.strike();
     scene.hosts.isolate(scene.master.name);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
   });
 
-  step('split two, two, one: no majority anywhere for 6 s', {}, async (scene) => {
+  step('2-2-1 partition: no majority for 6 s', {}, async (scene) => {
     const [one, two, three, four] = scene.standbys.map(({ name }) => name);
     scene.strike();
     scene.hosts.split([scene.master.name, one ?? ''], [two ?? '', three ?? ''], [four ?? '']);
@@ -33,7 +33,7 @@ faultSuite('splits of five hosts', { nodes: 5, syncNames: `ANY 2 (${names.join('
     return { master: 'either', codes: ['lease-lapsed', 'no-majority'] };
   });
 
-  step('a ring: every host sees its two neighbours only', {}, async (scene) => {
+  step('ring: each host reaches only its two neighbours', {}, async (scene) => {
     scene.strike();
     names.forEach((name, i) => {
       scene.hosts.cut(name, names[(i + 2) % names.length] ?? '');
@@ -42,7 +42,7 @@ faultSuite('splits of five hosts', { nodes: 5, syncNames: `ANY 2 (${names.join('
     return { master: 'either', codes: [] };
   });
 
-  step('a split that moves: the majority loses its new master to the next split', {}, async (scene) => {
+  step('moving partition: a second partition cuts off the new master', {}, async (scene) => {
     const [one, ...others] = scene.standbys.map(({ name }) => name);
     scene.strike();
     scene.hosts.split([scene.master.name, one ?? ''], others);

@@ -1,4 +1,4 @@
-/** Hosts that stand still: every process of server, worker and guard stopped by SIGSTOP, and continued later. */
+/** Frozen hosts: server, worker and guard are stopped with SIGSTOP and continued later. */
 import type { TestNode } from '../../src/testbed/cluster.js';
 import type { FaultScene } from '../support/fault-scene.js';
 import { type Expected, faultSuite, takenOver } from '../support/fault-suite.js';
@@ -23,22 +23,26 @@ faultSuite('freezes on three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)'
     return { master: 'either', codes: ['lease-lapsed'] };
   });
 
-  step('master frozen until another one writes, and 2 s more', { quick: true }, async (scene) => {
+  step('master frozen until 2 s after the failover', { quick: true }, async (scene) => {
     scene.strike();
     scene.freeze(scene.master);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
   });
 
-  step('the same; its server wakes up first, its worker and guard 1 s later', {}, async (scene) => {
-    scene.strike();
-    scene.freeze(scene.master);
-    const expected = await takenOver(scene, ['master-ready']);
-    scene.master.server.thaw();
-    await scene.lasting(1000);
-    return expected;
-  });
+  step(
+    'master frozen through a failover; its server resumes 1 s before its worker and guard',
+    {},
+    async (scene) => {
+      scene.strike();
+      scene.freeze(scene.master);
+      const expected = await takenOver(scene, ['master-ready']);
+      scene.master.server.thaw();
+      await scene.lasting(1000);
+      return expected;
+    },
+  );
 
-  step('server of the master frozen alone, its worker sees it', {}, async (scene) => {
+  step('only the master’s server frozen; its worker keeps running', {}, async (scene) => {
     scene.strike();
     scene.master.server.freeze();
     return takenOver(scene, ['server-frozen', 'master-ready']);
@@ -64,19 +68,15 @@ faultSuite('freezes on three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)'
     return { master: 'either', codes: [] };
   });
 
-  step(
-    'master frozen, and again at once when it has followed the next one for a moment',
-    {},
-    async (scene) => {
-      const { master } = scene;
-      scene.strike();
-      scene.freeze(master);
-      const expected = await takenOver(scene, ['master-ready']);
-      scene.thaw(master);
-      await scene.lasting(300);
-      scene.freeze(master);
-      await scene.lasting(3000);
-      return expected;
-    },
-  );
+  step('master frozen through a failover, and again 0.3 s after it resumes', {}, async (scene) => {
+    const { master } = scene;
+    scene.strike();
+    scene.freeze(master);
+    const expected = await takenOver(scene, ['master-ready']);
+    scene.thaw(master);
+    await scene.lasting(300);
+    scene.freeze(master);
+    await scene.lasting(3000);
+    return expected;
+  });
 });

@@ -1,4 +1,6 @@
-/** The master's host dies while replay is held up on standbys: `explain` predicts what happens. */
+/**
+ * The master's host dies while replay is delayed or blocked on standbys. `explain` must predict the outcome.
+ */
 import assert from 'node:assert/strict';
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
@@ -16,7 +18,7 @@ async function setDelay(node: TestNode, delay: string): Promise<void> {
 }
 
 faultSuite(
-  'held-up replay on three hosts',
+  'delayed or blocked replay on three hosts',
   { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)', settings },
   (step) => {
     step('one standby is delayed by an hour, and the master’s host dies', {}, async (scene) => {
@@ -42,7 +44,7 @@ faultSuite(
 );
 
 faultSuite(
-  'held-up replay outside the synchronous set',
+  'delayed replay outside the synchronous set',
   { nodes: 3, syncNames: 'FIRST 1 (n1, n2)' },
   (step) => {
     step('the delayed standby is needed for the majority, and the master’s host dies', {}, async (scene) => {
@@ -50,7 +52,10 @@ faultSuite(
       await setDelay(delayed, '1h');
       assert.equal((await scene.crashMaster('host')).would_promote, null);
       // n2 leaves recovery, but acknowledges nothing before a majority follows it.
-      await until('n2 holds its commits', async () => (await forecastOn(next)).master === 'n2');
+      await until(
+        'n2 is promoted, with its commits on hold',
+        async () => (await forecastOn(next)).master === 'n2',
+      );
       const sync = (await findingsOn(next)).filter(({ topic }) => topic === 'sync');
       assert.match(sync[0]?.text ?? '', /commits on n2 wait: .*n3 has recovery_min_apply_delay = 1h/);
       assert.doesNotMatch(JSON.stringify(sync), /pg_hba/);
@@ -60,7 +65,7 @@ faultSuite(
   },
 );
 
-faultSuite('held-up replay on five hosts', { nodes: 5, syncNames: 'ANY 2 (n1, n2, n3, n4, n5)' }, (step) => {
+faultSuite('delayed replay on five hosts', { nodes: 5, syncNames: 'ANY 2 (n1, n2, n3, n4, n5)' }, (step) => {
   step('a delayed standby is not needed, and the master’s host dies', {}, async (scene) => {
     const delayed = scene.standby(0);
     await setDelay(delayed, '1h');

@@ -1,4 +1,4 @@
-/** What runs out on a host: space on the disk of the data directory, connections of the server. */
+/** Resource exhaustion: disk space of the data directory, and the server's connection slots. */
 import { execFileSync } from 'node:child_process';
 import { chownSync, mkdirSync, rmSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { faultSuite, takenOver } from '../support/fault-suite.js';
 const names = ['n1', 'n2', 'n3'];
 const diskMb = 500;
 
-/** Every data directory on a small disk of its own. */
+/** Mounts a small tmpfs for each data directory. */
 function makeDisks(folder: string): void {
   const { uid, gid } = statSync(folder);
   for (const name of names) {
@@ -34,7 +34,7 @@ function removeDisks(folder: string): void {
 
 const ballastOf = (node: TestNode) => join(node.server.dataDirectory, 'ballast');
 
-/** To the last block: what the server takes meanwhile is left out of the next try. */
+/** Fills the disk to the last block. Retries if the server allocates space in the meantime. */
 function fillDisk(node: TestNode): void {
   for (let tries = 0; ; tries++) {
     const { bavail, bsize } = statfsSync(node.server.dataDirectory);
@@ -51,14 +51,14 @@ function freeDisk(node: TestNode): void {
   rmSync(ballastOf(node), { force: true });
 }
 
-/** An ordinary role, on every server that follows as soon as a row written after it is acknowledged. */
-async function admitCrowd(master: TestNode): Promise<void> {
+/** Creates an ordinary role. It reaches the standbys by replication, ahead of any row written later. */
+async function createHogRole(master: TestNode): Promise<void> {
   const [known] = await master.server.query(`select from pg_roles where rolname = 'crowd'`);
   if (known === undefined) await master.server.query('create role crowd login');
 }
 
-/** Takes every connection that an ordinary role may have, and every one that becomes free, until it is ended. */
-class Crowd {
+/** Takes every connection slot open to an ordinary role, and each one that becomes free, until `end`. */
+class ConnectionHog {
   readonly #node: TestNode;
   readonly #clients = new Set<pg.Client>();
   #over = false;
@@ -68,7 +68,7 @@ class Crowd {
     this.#node = node;
   }
 
-  /** Resolves when the server has refused one. */
+  /** Resolves when the server first refuses a connection. */
   start(): Promise<void> {
     return new Promise((resolve) => {
       this.#done = this.#push(resolve);
@@ -104,7 +104,7 @@ class Crowd {
 }
 
 faultSuite(
-  'what runs out on three hosts',
+  'resource exhaustion on three hosts',
   {
     nodes: 3,
     syncNames: 'ANY 1 (n1, n2, n3)',
@@ -125,7 +125,7 @@ faultSuite(
     step('disk of the master full, and its WAL needs a new file: the server panics', {}, async (scene) => {
       scene.strike();
       fillDisk(scene.master);
-      // Finished segments are used up one by one until there is none to write to.
+      // Switch WAL until the recycled segments run out.
       for (let i = 0; i < 30; i++) if (!(await switchesWal(scene.master))) break;
       const expected = await takenOver(scene, ['server-crashed', 'master-ready']);
       await scene.lasting(3000);
@@ -136,16 +136,16 @@ faultSuite(
     step('disk of a standby full for 8 s', {}, async (scene) => {
       scene.strike();
       fillDisk(scene.standby(0));
-      // Fewer than wal_keep_size holds: else it would need a fresh copy by hand.
+      // Stay within wal_keep_size, or the standby would need a fresh copy by hand.
       for (let i = 0; i < 3; i++) await switchesWal(scene.master);
       await scene.lasting(8000);
       freeDisk(scene.standby(0));
       return { master: 'same', codes: [] };
     });
 
-    step('connections of the master used up for 8 s', {}, async (scene) => {
-      await admitCrowd(scene.master);
-      const crowd = new Crowd(scene.master);
+    step('master out of connections for 8 s', {}, async (scene) => {
+      await createHogRole(scene.master);
+      const crowd = new ConnectionHog(scene.master);
       scene.strike();
       await crowd.start();
       await scene.lasting(8000);
@@ -153,9 +153,9 @@ faultSuite(
       return { master: 'same', codes: [] };
     });
 
-    step('connections of all servers used up, and the master crashes', { quick: true }, async (scene) => {
-      await admitCrowd(scene.master);
-      const crowds = scene.cluster.nodes.map((node) => new Crowd(node));
+    step('all servers out of connections, and the master crashes', { quick: true }, async (scene) => {
+      await createHogRole(scene.master);
+      const crowds = scene.cluster.nodes.map((node) => new ConnectionHog(node));
       await Promise.all(crowds.map((crowd) => crowd.start()));
       scene.strike();
       scene.master.server.kill();
@@ -165,9 +165,9 @@ faultSuite(
       return expected;
     });
 
-    step('connections of the master used up, and its worker is started again', {}, async (scene) => {
-      await admitCrowd(scene.master);
-      const crowd = new Crowd(scene.master);
+    step('master out of connections, and its worker restarts', {}, async (scene) => {
+      await createHogRole(scene.master);
+      const crowd = new ConnectionHog(scene.master);
       await crowd.start();
       scene.strike();
       await scene.master.worker.kill();

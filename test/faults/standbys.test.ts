@@ -11,7 +11,7 @@ function processOf(node: TestNode, title: RegExp): number {
 }
 
 const startupOf = (node: TestNode) => processOf(node, /^postgres: .*\bstartup\b/);
-/** A session of the client beside it. */
+/** A backend of the node's local client. */
 const backendOf = (node: TestNode) => processOf(node, /^postgres: .*\bpostgres postgres\b/);
 
 const pauseReplay = (node: TestNode) => node.server.query('select pg_wal_replay_pause()');
@@ -24,7 +24,7 @@ faultSuite('standbys of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)
     return { master: 'same', codes: [] };
   });
 
-  step('one standby restarts, the other one as soon as the first is back', {}, async (scene) => {
+  step('both standbys restart, one right after the other', {}, async (scene) => {
     scene.strike();
     for (const { server } of scene.standbys) await server.restart();
     await scene.lasting(3000);
@@ -80,7 +80,7 @@ faultSuite('standbys of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)
     process.kill(startup, 'SIGSTOP');
     await scene.lasting(1000);
     await scene.crashMaster('server');
-    // Whoever goes first; the old master may be back by the time the stopped one has given up.
+    // Any node may win. The old master may be back before the stopped standby gives up.
     await scene.untilWriting();
     process.kill(startup, 'SIGCONT');
     return { master: 'either', codes: ['master-crashed', 'master-ready'] };

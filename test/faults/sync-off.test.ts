@@ -1,6 +1,7 @@
 /**
- * Synchronous replication off: what only the old master had may be lost (it is counted, not judged), but two masters never
- * acknowledge at the same time, except for the moment in which a frozen one wakes up.
+ * Synchronous replication off. Rows that only the old master had may be lost, so losses are counted but
+ * allowed. Two masters must never acknowledge at the same time, except at the moment when a frozen master
+ * resumes.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ import { guardsOf } from '../support/guards.js';
 import { whyNoFirewall } from '../support/hosts.js';
 
 faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) => {
-  step('sync off: master cut off from all, in silence', {}, async (scene) => {
+  step('sync off: master cut off from all, packets dropped', {}, async (scene) => {
     scene.strike();
     scene.hosts.isolate(scene.master.name);
     return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
@@ -26,13 +27,13 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
     },
   );
 
-  step('sync off: one way: nothing that the master sends arrives', {}, async (scene) => {
+  step('sync off: one-way cut: all packets from the master are dropped', {}, async (scene) => {
     scene.strike();
     for (const { name } of scene.standbys) scene.hosts.cutOneWay(scene.master.name, name);
     return takenOver(scene, ['master-ready', 'lease-lapsed']);
   });
 
-  step('sync off: one way: nothing arrives at the master', {}, async (scene) => {
+  step('sync off: one-way cut: all packets to the master are dropped', {}, async (scene) => {
     scene.strike();
     for (const { name } of scene.standbys) scene.hosts.cutOneWay(name, scene.master.name);
     return takenOver(scene, ['master-ready', 'lease-lapsed']);
@@ -45,12 +46,12 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
     return { master: 'same', codes: [] };
   });
 
-  step('sync off: worker stalled until the others have given it notice', {}, async (scene) => {
+  step('sync off: worker stalled until the standbys block the renewal of its lease', {}, async (scene) => {
     const { worker } = scene.master;
     const noticeSql = `select from pg_locks where locktype = 'advisory' and objsubid = 2 and mode = 'ShareLock'`;
     scene.strike();
     worker.freeze();
-    await until('notice is given', async () => {
+    await until('both standbys hold the notice lock', async () => {
       const found = await Promise.all(scene.standbys.map(({ server }) => server.query(noticeSql)));
       return found.every((rows) => rows.length > 0);
     });
@@ -58,34 +59,34 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
     return { master: 'same', codes: ['under-notice'] };
   });
 
-  step('sync off: worker killed for good: the guard ends the server', {}, async (scene) => {
+  step('sync off: worker killed and not restarted; the guard kills the server', {}, async (scene) => {
     scene.strike();
     await scene.master.worker.kill();
     return takenOver(scene, ['master-ready']);
   });
 
-  step('sync off: worker stalled until the guard has ended the server', {}, async (scene) => {
+  step('sync off: worker stalled until the guard kills the server', {}, async (scene) => {
     scene.strike();
     scene.master.worker.freeze();
     return takenOver(scene, ['master-ready']);
   });
 
   step(
-    'sync off: the same, and the server cannot be started again while its worker lives',
+    'sync off: worker stalled until the guard kills the server, which then fails to start',
     {},
     async (scene) => {
       const { server, worker } = scene.master;
       const path = join(server.dataDirectory, 'postgresql.conf');
       scene.strike();
       worker.freeze();
-      await until('the guard has ended the server', () => !server.isRunning());
+      await until('the guard has killed the server', () => !server.isRunning());
       const settings = readFileSync(path, 'utf8');
       appendFileSync(path, 'no_such_setting = 1\n');
       const thawedAt = Date.now();
       worker.thaw();
       try {
         await scene.untilWriting(await scene.untilTakenOver());
-        // A failover may be over before the start has read the file.
+        // The failover may finish before the restarting server has read the file.
         await worker.untilDecision('server-start-failed', thawedAt);
       } finally {
         writeFileSync(path, settings);
@@ -109,16 +110,16 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
     return { master: 'either', codes: ['lease-lapsed'] };
   });
 
-  step('sync off: server of the master crashes', {}, async (scene) => {
+  step('sync off: master’s server crashes', {}, async (scene) => {
     await scene.crashMaster('server');
     return takenOver(scene, ['master-crashed', 'master-ready']);
   });
 
-  step('sync off: master frozen until another one writes, and 2 s more', {}, async (scene) => {
+  step('sync off: master frozen until 2 s after the failover', {}, async (scene) => {
     scene.strike();
     scene.freeze(scene.master);
     const expected = await takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
-    // It wakes up with a commit in its hands, and ends as soon as its guard or worker has run.
+    // The master resumes with a commit in progress. It is killed as soon as its guard or worker runs.
     return { ...expected, mayOverlap: true };
   });
 });

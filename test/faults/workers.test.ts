@@ -1,4 +1,4 @@
-/** The worker of the master killed, stalled, restarted, with its guard and without. */
+/** The master's worker is killed, stalled or restarted, with and without its guard. */
 import { faultSuite, takenOver } from '../support/fault-suite.js';
 import { guardsOf } from '../support/guards.js';
 
@@ -9,8 +9,8 @@ function signalGuards(
   for (const pid of guardsOf(scene.master)) process.kill(pid, signal);
 }
 
-faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
-  step('worker killed and started again at once', {}, async (scene) => {
+faultSuite('failures of the master’s worker', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
+  step('worker killed and restarted at once', {}, async (scene) => {
     scene.strike();
     await scene.master.worker.kill();
     scene.master.worker.start();
@@ -18,7 +18,7 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
     return { master: 'same', codes: ['lease-kept'] };
   });
 
-  step('worker killed for good: the guard ends the server', {}, async (scene) => {
+  step('worker killed and not restarted; the guard kills the server', {}, async (scene) => {
     scene.strike();
     await scene.master.worker.kill();
     return takenOver(scene, ['master-ready', 'server-found-fenced']);
@@ -38,7 +38,7 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
     await scene.master.worker.kill();
     scene.hosts.isolate(scene.master.name);
     const expected = await takenOver(scene, ['master-suspected', 'master-ready']);
-    // Its server is reached by all again, still writable, and nobody beside it fences it.
+    // The old master is now reachable and still writable, with no worker or guard to fence it.
     scene.hosts.heal();
     await scene.lasting(4000);
     return expected;
@@ -58,7 +58,7 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
     return { master: 'same', codes: [] };
   });
 
-  step('worker stalled until the guard has ended the server', {}, async (scene) => {
+  step('worker stalled until the guard kills the server', {}, async (scene) => {
     scene.strike();
     scene.master.worker.freeze();
     return takenOver(scene, ['master-ready']);
@@ -72,7 +72,7 @@ faultSuite('worker of the master', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }
     return { master: 'either', codes: ['lease-lapsed'] };
   });
 
-  step('workers of all three hosts killed at once, started again after 1 s', {}, async (scene) => {
+  step('all three workers killed at once, and restarted after 1 s', {}, async (scene) => {
     scene.strike();
     await Promise.all(scene.cluster.nodes.map(({ worker }) => worker.kill()));
     await scene.lasting(1000);

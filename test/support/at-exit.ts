@@ -1,8 +1,10 @@
-/** Servers and namespaces outlive the process that made them, and a signal ends that one without its handlers of 'exit'. */
+/**
+ * Cleanup at exit. Servers and namespaces outlive their creator, and a signal would skip the 'exit' handlers.
+ */
 
 let listens = false;
 
-/** Runs `cleanUp`, which must not be asynchronous, when this process ends or is told to. */
+/** Runs `cleanUp` when this process exits or gets SIGINT, SIGTERM or SIGHUP. It must be synchronous. */
 export function atExit(cleanUp: () => void): void {
   process.once('exit', cleanUp);
   if (listens) return;

@@ -1,10 +1,13 @@
-/** A standby as a voter, as most are, and workers' sessions there without the workers. Each test leaves it without a lock. */
+/**
+ * A standby that serves as a voter, and vote sessions on it without workers. All locks are released after
+ * each test.
+ */
 import { after, afterEach, before } from 'node:test';
 import { until } from '../../src/testbed/until.js';
 import { RegistryServers } from './registry-servers.js';
 import { VoteSession } from './vote-session.js';
 
-/** For all tests of the file. */
+/** Sets up one voter for all tests of the calling file. */
 export function bareVoter() {
   const servers = new RegistryServers();
   const open: VoteSession[] = [];

@@ -1,4 +1,4 @@
-/** Servers that take connections and are none: what a poll must survive. They speak just enough of PostgreSQL's protocol. */
+/** Fake servers that accept connections and then misbehave. A poll must survive all of them. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { freePort } from '../../src/testbed/free-port.js';
 
@@ -49,7 +49,7 @@ function serve(socket: Socket, breakage: Breakage): void {
   });
 }
 
-/** Encryption is declined, the startup packet is welcomed, and every query goes unanswered. */
+/** Declines encryption, accepts the startup packet, and never answers a query. */
 function greet(socket: Socket, chunk: Buffer): void {
   const code = chunk.length >= 8 ? chunk.readInt32BE(4) : 0;
   if (code === sslRequest || code === gssRequest) socket.write('N');

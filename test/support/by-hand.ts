@@ -1,13 +1,18 @@
-/** Lets the statements behind it, in the same query, change node_info by hand: rows as no function would make them. */
+/**
+ * Lets later statements of the same query edit node_info directly, to make rows that no function would write.
+ */
 export const byHand = 'set local pg_keeper.edit_node_info = on;';
 
-/** A row of witness_info without the checks of add_witness. */
+/** SQL that inserts into witness_info without the checks of add_witness. */
 export function witnessByHand(name: string): string {
   return `insert into pgkeeper.witness_info (name, conninfo, database, system_identifier, timeline, address)
     values ('${name}', 'host=w', 'postgres', '1', 1, '')`;
 }
 
-/** What is refused beside the nodes n1, the master, and n2, and the witness w: statement, message, hint. */
+/**
+ * Direct edits that must be refused, as [statement, message, hint]. Assumes master n1, standby n2 and witness
+ * w.
+ */
 export const editsByHand = [
   [
     `insert into pgkeeper.node_info (name, conninfo) values ('n9', 'host=i')`,

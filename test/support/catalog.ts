@@ -1,4 +1,4 @@
-/** Everything a schema consists of, as the catalogs tell it: comparable between databases and servers (no oids, no times). */
+/** Describes a schema from the system catalogs, without oids or times, so that databases can be compared. */
 import type { TestServer } from '../../src/testbed/server.js';
 
 export interface CatalogEntry {
@@ -62,7 +62,7 @@ export function catalogOf(
   return server.query<CatalogEntry & Record<string, unknown>>(catalogSql, [schema], 'postgres', database);
 }
 
-/** Every object of a database that is not PostgreSQL's own, one line each: what an installation leaves behind shows here. */
+/** Lists every object of a database that is not built in. This shows what an installation leaves behind. */
 export async function objectsIn(server: TestServer, database: string): Promise<readonly string[]> {
   const rows = await server.query<{ object: string }>(
     `select pg_describe_object(d.classid, d.objid, 0) as object

@@ -1,4 +1,4 @@
-/** A small certificate authority made with openssl, with the files that the tests of TLS options name. */
+/** Creates a small certificate authority with openssl, and the files that the TLS tests use. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, chownSync, copyFileSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ const servers: Readonly<Record<string, readonly [commonName: string, alternative
   addressed: ['127.0.0.1', 'IP:127.0.0.2'],
 };
 
-/** The client certificate is that of the role `by_cert`. revoked.crl and crls/ revoke server.crt. */
+/** The client certificate is for the role `by_cert`. revoked.crl and crls/ revoke server.crt. */
 export function makeCertificates(folder: string): void {
   const openssl = (words: string): Buffer =>
     execFileSync('openssl', words.split(' '), { cwd: folder, stdio: 'pipe' });

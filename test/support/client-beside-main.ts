@@ -1,13 +1,13 @@
 /**
- * The program of a client that lives on one host and writes to the server beside it whenever that takes writes. Prints what
- * was acknowledged, a line each, times on the machine's monotonic clock in ms. Ends when its standard input does.
- * Arguments: NAME HOST PORT NUMBER LANES.
+ * The client process of one host. It writes to the local server whenever that is writable, and prints one
+ * line per acknowledged row, with times in ms on the machine's monotonic clock. It exits when its standard
+ * input closes. Arguments: NAME HOST PORT NUMBER LANES.
  */
 import { type Acknowledged, Writer } from '../../src/testbed/writer.js';
 
 const [name = '', host = '', port = '', number = '', lanes = ''] = process.argv.slice(2);
 const printEveryMs = 20;
-/** Longer than any fault: what a deposed master would acknowledge late must be seen. */
+/** Longer than any fault, so that the client sees a late acknowledgement by a deposed master. */
 const patienceMs = 120_000;
 
 const toMachineClock = Number(process.hrtime.bigint()) / 1e6 - performance.now();
@@ -24,7 +24,7 @@ const writers = Array.from(
 );
 const printed = writers.map(() => 0);
 
-function printNews(): void {
+function printNewRows(): void {
   const news = writers.flatMap(({ acknowledged }, i) => {
     const fresh = acknowledged.slice(printed[i] ?? 0);
     printed[i] = acknowledged.length;
@@ -36,7 +36,7 @@ function printNews(): void {
   if (lines.length > 0) process.stdout.write(`${lines.join('\n')}\n`);
 }
 
-setInterval(printNews, printEveryMs);
+setInterval(printNewRows, printEveryMs);
 process.stdin.on('end', () => process.exit(0));
 process.stdin.resume();
 for (const writer of writers) writer.start();

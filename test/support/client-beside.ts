@@ -1,4 +1,7 @@
-/** A client on one host of several: it reaches the server beside it whatever is cut, and is in no hurry to give it up. */
+/**
+ * A client on the same host as its server. It reaches that server in any partition, and waits long for
+ * replies.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +10,7 @@ import type { Acknowledged } from '../../src/testbed/writer.js';
 import { environment } from './command-line.js';
 
 const program = fileURLToPath(new URL('client-beside-main.js', import.meta.url));
-/** Sessions that write at the same time. */
+/** Number of sessions that write concurrently. */
 const lanes = 2;
 
 export class ClientBeside {
@@ -33,7 +36,7 @@ export class ClientBeside {
     });
     this.#child = child;
     const fromMachineClock = performance.now() - Number(process.hrtime.bigint()) / 1e6;
-    if (child.stdout === null) throw new Error('no output');
+    if (child.stdout === null) throw new Error('the client process has no standard output');
     createInterface({ input: child.stdout }).on('line', (line) => {
       const row = JSON.parse(line) as Acknowledged;
       this.acknowledged.push({

@@ -1,4 +1,6 @@
-/** Made-up looks at servers, for tests of what the commands conclude from them. Three healthy nodes unless changed. */
+/**
+ * Fake poll results, for testing what the commands conclude from them. The default is three healthy nodes.
+ */
 
 import type { ClusterPoll, NodePoll } from '../../src/cli/cluster/cluster-poll.js';
 import type { ObstacleFacts } from '../../src/cli/cluster/obstacle-facts.js';
@@ -92,7 +94,7 @@ function masterOf(of: Registry, names: readonly string[]): Partial<Observation> 
   };
 }
 
-/** A cluster as `pollCluster` would give it. */
+/** Builds a result of `pollCluster`. */
 export function clusterOf(
   changes: Readonly<Record<string, NodeChanges>> = {},
   of: Partial<Registry> = {},
@@ -155,7 +157,7 @@ export const gone: Failure = { kind: 'refused', message: 'connect ECONNREFUSED 1
 
 const setting = (value: string) => ({ value, source: 'configuration file' });
 
-/** A server with nothing to complain of. */
+/** The facts of a server on which `check` finds no problem. */
 export function factsOfServer(name: string, changes: Partial<ServerFacts> = {}): ServerFacts {
   return {
     name,

@@ -1,9 +1,9 @@
-/** Runs the command line as a child process, without the caller's PostgreSQL settings, and gives back what came out. */
+/** Runs `pgkeeper` as a child process, without the caller's PostgreSQL settings, and returns its output. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-/** As users run it: the bundle, which starts in half the time of the compiled files. */
+/** The bundle that users run. It starts in half the time of the compiled files. */
 export const program = fileURLToPath(new URL('../../../dist/pgkeeper.js', import.meta.url));
 
 export interface Outcome {
@@ -16,7 +16,7 @@ const boundMs = 60_000;
 
 export function environment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(([name]) => !/^(PG|PGKEEPER_)/.test(name));
-  // No password file of whoever runs the tests.
+  // Ignore the password file of the user who runs the tests.
   return { ...Object.fromEntries(own), PGPASSFILE: '/nonexistent', ...extra };
 }
 
@@ -46,7 +46,7 @@ export function pgkeeper(
   });
 }
 
-/** A command that runs on, at most as long as the test that started it, with what it has printed so far. */
+/** A running command and its output so far. It is killed when the test that started it ends. */
 export interface Running {
   readonly child: ChildProcess;
   readonly out: () => string;
@@ -62,7 +62,10 @@ export function start(args: readonly string[], extra: Readonly<Record<string, st
   );
 }
 
-/** The same on a terminal, by script(1): what is written to its input is typed. No argument may contain a single quote. */
+/**
+ * Like `start`, but on a terminal, using script(1). Its input counts as typed. No argument may contain a
+ * single quote.
+ */
 export function startOnTerminal(args: readonly string[]): Running {
   const line = [process.execPath, program, ...args].map((word) => `'${word}'`).join(' ');
   return running(

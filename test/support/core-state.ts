@@ -1,4 +1,7 @@
-/** What unit tests of the core start from: the default settings of a worker, a row, and a look at a server in which nothing is unusual. */
+/**
+ * Fixtures for unit tests of the core: default settings, a cluster state, and an observation of a healthy
+ * server.
+ */
 import type { CoreSettings, Observation, Registry } from '../../src/core/model/types.js';
 
 export const defaultSettings: Omit<CoreSettings, 'name' | 'seed'> = {
@@ -15,7 +18,7 @@ export const defaultSettings: Omit<CoreSettings, 'name' | 'seed'> = {
 
 export const settingsOfN1: CoreSettings = { ...defaultSettings, name: 'n1', seed: 1 };
 
-/** The row of two nodes, n1 and n2, without synchronous replication. */
+/** A cluster state with the nodes n1 and n2, and synchronous replication off. */
 export function rowOf(epoch: number, master: string): Registry {
   const voters = ['n1', 'n2'].map((name, seqno) => ({
     name,
@@ -40,7 +43,7 @@ export function rowOf(epoch: number, master: string): Registry {
   };
 }
 
-/** An old server on timeline 2 which streams from nobody and to nobody. */
+/** An observation of a long-running server on timeline 2 that neither sends nor receives WAL. */
 export function look(
   of: Pick<Observation, 'inRecovery' | 'received' | 'registry'> & Partial<Observation>,
 ): Observation {

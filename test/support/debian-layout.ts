@@ -1,6 +1,6 @@
 /**
- * Servers laid out as Debian does it, in a folder of the test: configuration under etc/VERSION/NAME with an include_dir, data
- * elsewhere, started and stopped by the real pg_ctlcluster.
+ * Servers in Debian's layout, inside a test folder. The configuration is under etc/VERSION/NAME with an
+ * include_dir, apart from the data. The real pg_ctlcluster starts and stops them.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -22,7 +22,7 @@ import type { TestServer } from '../../src/testbed/server.js';
 const tool = '/usr/bin/pg_ctlcluster';
 const boundMs = 60_000;
 
-/** Null where a Debian layout can be played here. */
+/** Why this machine cannot run the Debian layout; null = it can. */
 export function whyNoDebian(installation: PostgresInstallation): string | null {
   if (!existsSync(tool)) return 'no pg_ctlcluster (apt-get install postgresql-common)';
   if (!installation.binDirectory.startsWith('/usr/lib/postgresql/')) return "not the system's PostgreSQL";
@@ -44,7 +44,7 @@ export class DebianLayout {
     return join(this.root, this.#version, server.name);
   }
 
-  /** An initialised or copied server's configuration moves out of its data directory; nothing of pgkeeper is in it. */
+  /** Moves a server's configuration out of its data directory, and leaves out the pg_keeper.* settings. */
   place(server: TestServer): void {
     const { dataDirectory: data, folder } = server;
     const etc = this.configuration(server);
@@ -83,7 +83,7 @@ export class DebianLayout {
     if (!result.ok) throw new Error(describeFailure('pg_ctlcluster', result, boundMs) + server.lastLog());
   }
 
-  /** Of every file of the configuration of every server. */
+  /** A hash of all configuration files of all servers. */
   fingerprint(): string {
     const hash = createHash('sha256');
     for (const name of readdirSync(this.root, { recursive: true, encoding: 'utf8' }).sort()) {

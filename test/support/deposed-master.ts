@@ -1,4 +1,4 @@
-/** A master that was replaced, and has commits that nobody else has: what a rejoin must cope with. */
+/** Produces a deposed master with commits that no other node has, for tests of rejoin. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import type { FailoverCluster } from './failover-cluster.js';
 import { guardsOf } from './guards.js';
 import { startKilled } from './start-killed.js';
 
-/** The old master, stopped, without a worker, after `diverge` wrote to it; the others have another master. */
+/** Fails over, then lets `diverge` write to the old master. Leaves the old master and its worker stopped. */
 export async function deposedMaster(
   cluster: FailoverCluster,
   diverge: (client: pg.Client) => Promise<void>,
@@ -20,7 +20,7 @@ export async function deposedMaster(
   return { old, next: await depose(cluster, old, diverge) };
 }
 
-/** The same in a cluster as it is. Resolves with the next master. */
+/** Like `deposedMaster`, without first waiting for all votes. Returns the new master. */
 export async function depose(
   cluster: FailoverCluster,
   old: TestNode,
@@ -30,11 +30,11 @@ export async function depose(
   const since = performance.now();
   old.server.kill();
   const next = await cluster.untilTakenOver(old, since);
-  await until('nobody but the old one is away', async () => {
+  await until('status shows the new master', async () => {
     const status = await pgkeeper(['status', '--json', '-d', next.server.conninfo()]);
     return (JSON.parse(status.out) as { master: string }).master === next.name;
   });
-  // Its guard would end the server that is started now.
+  // Kill the guard, or it would kill the server that is started next.
   for (const pid of guardsOf(old)) process.kill(pid, 'SIGKILL');
   rmSync(join(old.server.dataDirectory, 'standby.signal'), { force: true });
   await startKilled(old.server);
@@ -43,6 +43,6 @@ export async function depose(
   await diverge(client);
   await client.end().catch(() => undefined);
   old.server.kill();
-  await until('it is dead', () => !old.server.isRunning());
+  await until('the old master has exited', () => !old.server.isRunning());
   return next;
 }

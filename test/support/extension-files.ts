@@ -1,7 +1,8 @@
 /**
- * A server that knows the extension, without touching the PostgreSQL that is tested and without root: `make -C extension install`, as an
- * administrator would do it, into a folder of its own. From PostgreSQL 18 on extension_control_path leads there; before, the folder
- * holds a copy of the server's programs, which look for their files relative to themselves.
+ * Installs the extension into a test folder with `make -C extension install`. This needs no root and leaves
+ * the tested PostgreSQL untouched. PostgreSQL 18 and later find the folder through extension_control_path.
+ * For older versions the folder gets a copy of the server's programs, which locate their files relative to
+ * themselves.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
@@ -16,16 +17,16 @@ export type ExtensionServer =
       readonly kind: 'ready';
       readonly installation: PostgresInstallation;
       readonly settings: Readonly<Record<string, string>>;
-      /** Where the server looks for scripts of extensions. */
+      /** The folder in which the server looks for extension scripts. */
       readonly scripts: string;
     }
   | { readonly kind: 'impossible'; readonly why: string };
 
-/** Installs the extension's files for a server that is yet to be made; everything goes into `folder`. */
+/** Installs the extension's files into `folder`, for a server that will be created later. */
 export function installExtension(installation: PostgresInstallation, folder: string): ExtensionServer {
   if (spawnSync('make', ['--version']).status !== 0)
-    return { kind: 'impossible', why: 'there is no make on this machine' };
-  // Its own copy: make leaves the joined script beside its parts.
+    return { kind: 'impossible', why: 'make is not installed' };
+  // Build in a copy, because make writes the combined script next to its sources.
   const source = join(folder, 'extension-source');
   const isBuilt = (path: string) => /extension\/pg_keeper--[^-]+\.sql$/.test(path);
   cpSync(join(packageFolder, 'extension'), source, {
@@ -36,9 +37,9 @@ export function installExtension(installation: PostgresInstallation, folder: str
   const pgConfig = join(installation.binDirectory, 'pg_config');
   const ask = (what: string, program = pgConfig) =>
     execFileSync(program, [`--${what}`], { encoding: 'utf8' }).trim();
-  if (!existsSync(pgConfig)) return { kind: 'impossible', why: `there is no ${pgConfig}` };
+  if (!existsSync(pgConfig)) return { kind: 'impossible', why: `${pgConfig} does not exist` };
   if (!existsSync(ask('pgxs')))
-    return { kind: 'impossible', why: `${pgConfig} --pgxs names a file that is not there` };
+    return { kind: 'impossible', why: `${pgConfig} --pgxs names a file that does not exist` };
 
   const within = join(folder, 'installation');
   const share = join(within, ask('sharedir'));
@@ -55,13 +56,13 @@ export function installExtension(installation: PostgresInstallation, folder: str
   if (ask('sharedir', copied) !== share)
     return {
       kind: 'impossible',
-      why: `the programs of ${installation.binDirectory} find their files only where they are`,
+      why: `the programs in ${installation.binDirectory} cannot be relocated`,
     };
   install(`PG_CONFIG=${copied}`);
   return { kind: 'ready', installation: { ...installation, binDirectory }, settings: {}, scripts };
 }
 
-/** With links to everything beside them. */
+/** Copies the server's programs, and links to their shared files and libraries. */
 function copyPrograms(within: string, ask: (what: string) => string): string {
   const [bin, share, library] = [ask('bindir'), ask('sharedir'), ask('pkglibdir')];
   const binDirectory = join(within, bin);
@@ -75,7 +76,7 @@ function copyPrograms(within: string, ask: (what: string) => string): string {
   return binDirectory;
 }
 
-/** Of this extension's own files, should the system have them, none is linked: they are what is tested. */
+/** Skips any pg_keeper files installed on the system, because the test must use its own. */
 function linkEntries(from: string, to: string, except: readonly string[]): void {
   mkdirSync(to, { recursive: true });
   for (const entry of readdirSync(from)) {

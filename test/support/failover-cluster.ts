@@ -1,4 +1,7 @@
-/** What every failover test needs: a settled cluster, a client that follows the master, clients pinned to one server, the audit. */
+/**
+ * The fixture of failover tests: a settled cluster, a client that follows the master, pinned clients and a
+ * write audit.
+ */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { pollCluster } from '../../src/cli/cluster/cluster-poll.js';
@@ -13,16 +16,16 @@ import { preparedServers } from './prepared-servers.js';
 import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
-/** Three servers, what is promised and what is not: the end of a title, and synchronous_standby_names. */
+/** Replication modes for three servers, as [title suffix, synchronous_standby_names]. */
 export const syncModes = [
   ['with synchronous replication', 'ANY 1 (n1, n2, n3)'],
   ['without synchronous replication', ''],
 ] as const;
-/** Longer on a slow machine (scripts/pace.mjs), where processes would not start within a lease. */
+/** scripts/pace.mjs raises this on a slow machine, where processes would not start within a lease. */
 export const keepaliveMs = Number(process.env['PGKEEPER_TEST_KEEPALIVE_MS'] ?? 1000);
 export const failoverTimeMs = 3 * keepaliveMs;
 export const leaseTtlMs = 2 * keepaliveMs;
-/** Of clients: often enough to see what happens, and the servers and workers get the machine. */
+/** Client timing: frequent enough to observe a failover, yet leaving CPU time for servers and workers. */
 export const pace = { pauseMs: 10, pollMs: 10 };
 
 export class FailoverCluster {
@@ -46,7 +49,8 @@ export class FailoverCluster {
       keepaliveCount: failoverTimeMs / keepaliveMs,
       ...preparedServers(options),
       ...options,
-      // Killed processes leave their writes to the system: only a crash of the whole machine would need fsync, and starts take longer by it.
+      // fsync only slows the tests down. The writes of a killed process survive unless the whole machine
+      // crashes.
       settings: { fsync: 'off', ...options.settings },
     });
     try {
@@ -71,14 +75,14 @@ export class FailoverCluster {
     return until('there is a master', () => this.cluster.master());
   }
 
-  /** The client writes to it, too, once it is master. */
+  /** Adds a server. The client will write to it if it becomes master. */
   async addServer(name: string): Promise<TestNode> {
     const node = await this.cluster.addServer(name);
     this.writer.add(node.server);
     return node;
   }
 
-  /** A client that only ever talks to one server. */
+  /** Starts a client that writes to this node only. */
   pin(node: TestNode): Writer {
     this.#writers += 1;
     const pinned = new Writer({ servers: [node.server], number: this.#writers, ...pace });
@@ -87,7 +91,7 @@ export class FailoverCluster {
     return pinned;
   }
 
-  /** The next write acknowledged by somebody else than `old`. */
+  /** Waits until a server other than `old` acknowledges a write. Returns its node. */
   async untilTakenOver(old: TestNode, since: number): Promise<TestNode> {
     const first = await until(
       'another server acknowledges a write',
@@ -98,7 +102,10 @@ export class FailoverCluster {
     return this.node(first.server);
   }
 
-  /** Its worker dies with it, else it could be back before anybody is elected; it is started once somebody is. Resolves with who that is. */
+  /**
+   * Kills the master and returns the new one. The old master's worker is down until the failover is over, or
+   * it could restart its server before an election.
+   */
   async crash(old: TestNode): Promise<TestNode> {
     const since = performance.now();
     old.worker.killNow();
@@ -117,11 +124,14 @@ export class FailoverCluster {
     return untilAllVote(this.cluster, masterName);
   }
 
-  /** Without sync a crash is followed at once when the sessions of the master's worker are older than T (I21); else after T. */
+  /**
+   * Waits until the sessions of the master's worker are older than T. With sync off, only then does a crash
+   * cause an immediate failover (I21). Before that, the failover waits for T.
+   */
   async untilFollowedAtOnce(master: TestNode): Promise<void> {
     for (const { name, server } of this.cluster.nodes)
       if (name !== master.name)
-        await until(`the worker of ${master.name} has been on ${name} for long`, async () => {
+        await until(`the session of ${master.name} on ${name} is older than T`, async () => {
           const [row] = await server.query<{ ms: number | null }>(
             `select extract(epoch from clock_timestamp() - max(backend_start))::float8 * 1000 as ms
              from pg_stat_activity where application_name ~ $1`,
@@ -132,14 +142,15 @@ export class FailoverCluster {
   }
 
   /**
-   * Some ten seconds after its registration a standby begins to stream by its slot. Its WAL receiver is started anew for that: a
-   * switchover asked for in that moment is refused, since the target does not stream.
+   * Waits until every standby streams through its slot, about ten seconds after its registration. The WAL
+   * receiver restarts for that, and a switchover requested at that moment is refused because the target is
+   * not streaming.
    */
   async untilStreamingBySlot(): Promise<void> {
     const master = await this.master();
     for (const { name, server } of this.cluster.nodes)
       if (name !== master.name)
-        await until(`${name} streams by its slot`, async () => {
+        await until(`${name} streams through its slot`, async () => {
           const rows = await server.look(
             `select from pg_stat_wal_receiver where status = 'streaming' and slot_name <> ''`,
           );
@@ -147,14 +158,14 @@ export class FailoverCluster {
         });
   }
 
-  /** Every acknowledged row of every client so far is on `node`. */
+  /** Asserts that `node` has every row acknowledged to any client so far. */
   async assertNothingLost(node: TestNode): Promise<void> {
     const audit = await auditWrites([this.writer, ...this.#pinned], node.server);
     assertNoneLost(audit.lost, node.name);
-    assert.ok(audit.acknowledged > 0, 'rows were acknowledged at all');
+    assert.ok(audit.acknowledged > 0, 'at least one row was acknowledged');
   }
 
-  /** However often they were pointed elsewhere or followed nobody: with the role they were set up with. */
+  /** Asserts that the standbys still stream as their original role, however often they were re-pointed. */
   async assertOwnCredentials(master: TestNode): Promise<void> {
     const rows = await master.server.query<{ name: string; role: string }>(
       `select application_name as name, usename as role from pg_stat_replication where application_name = any($1)`,
@@ -167,7 +178,9 @@ export class FailoverCluster {
     );
   }
 
-  /** No acknowledgement of the old master after the first of the new one, judged over one change of master. */
+  /**
+   * Asserts that the old master acknowledged nothing after the new one began to. Covers one change of master.
+   */
   assertNoOverlap(since: number, ...pinned: readonly Writer[]): void {
     const all = [this.writer, ...pinned]
       .flatMap(({ acknowledged }) => acknowledged)
@@ -181,31 +194,35 @@ export class FailoverCluster {
     await this.cluster.remove();
   }
 
-  /** For a failed test: what the workers thought. */
+  /** Adds the cluster's logs to a test failure. */
   explain(error: unknown): Error {
     return withLogs(error, this.cluster.logs());
   }
 }
 
-/** A server that came back votes only once it is older than the lease; until then a second failure would find too few. */
+/**
+ * Waits until the master holds every vote. A restarted server votes only after lease_ttl, and until then a
+ * second failure would leave too few voters.
+ */
 export async function untilAllVote(cluster: TestCluster, masterName: string): Promise<void> {
   await cluster.untilSettled(masterName);
   const { server } = cluster.node(masterName);
-  let looks = 0;
+  let streak = 0;
   await until(
     'every vote is held by the master',
     async () => {
       const isHeld = (await doNodesVoteFor(cluster, masterName)) && (await areAllHeld(server));
-      // Twice: a vote that is tried for, and given back since its server is too young, shows as held for a moment.
-      looks = isHeld ? looks + 1 : 0;
-      return looks >= 2;
+      // Check twice. A vote that is taken and released again, because its server started too recently, shows
+      // as held for a moment.
+      streak = isHeld ? streak + 1 : 0;
+      return streak >= 2;
     },
     10 * failoverTimeMs,
     150,
   );
 }
 
-/** As the servers of those voters have it that are nodes. */
+/** Whether every voting node reports the master as its vote holder. Ignores witnesses. */
 async function doNodesVoteFor(cluster: TestCluster, masterName: string): Promise<boolean> {
   const [row] = await cluster
     .node(masterName)
@@ -220,7 +237,10 @@ async function doNodesVoteFor(cluster: TestCluster, masterName: string): Promise
   return (await Promise.all(holders)).every((holder) => holder === masterName);
 }
 
-/** As the command `status` counts them, witnesses too; it opens a session to each voter, which costs more than all else here. */
+/**
+ * Whether `status` counts all votes as held, including witnesses. Expensive: it opens a session to each
+ * voter.
+ */
 async function areAllHeld(server: TestServer): Promise<boolean> {
   const client = await server.connect();
   try {
@@ -233,7 +253,7 @@ async function areAllHeld(server: TestServer): Promise<boolean> {
   }
 }
 
-/** Does that server receive WAL? */
+/** Whether the server receives WAL. */
 export async function isStreaming({ server }: TestNode): Promise<boolean> {
   const [row] = await server.query<{ streams: boolean }>(
     `select exists (select from pg_stat_wal_receiver where status = 'streaming') as streams`,
@@ -241,7 +261,7 @@ export async function isStreaming({ server }: TestNode): Promise<boolean> {
   return row?.streams === true;
 }
 
-/** Epoch and master as the server's own registry has them. */
+/** Reads the cluster state stored on this node. */
 export async function registryOf(node: TestNode): Promise<{
   readonly epoch: number;
   readonly version: number;
@@ -266,7 +286,7 @@ export async function registryOf(node: TestNode): Promise<{
   };
 }
 
-/** Tests that use one cluster after the other; a failed one tells what the workers thought. */
+/** Declares tests that share one cluster and run in order. A failure includes the cluster's logs. */
 export function stepsOn(
   cluster: () => FailoverCluster,
   afterEach: () => void = () => undefined,

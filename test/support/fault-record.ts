@@ -1,4 +1,4 @@
-/** What a case of the fault suite measured, as a line of the file that docs/faults.md is made from. */
+/** The measurements of one fault case. docs/faults.md is generated from these records. */
 import { appendFileSync } from 'node:fs';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { type Acknowledged, overlapOf } from '../../src/testbed/writer.js';
@@ -9,10 +9,10 @@ export interface FaultRecord {
   readonly cluster: ClusterFacts;
   readonly suite: string;
   readonly name: string;
-  /** null = it did not run, `events` says why. */
+  /** Null if the case did not run. `events` then gives the reason. */
   readonly measured: Measured | null;
   readonly events: string;
-  /** One by one, to look into what surprises. */
+  /** The individual events, for investigating an unexpected result. */
   readonly told?: readonly ToldEvent[];
 }
 
@@ -43,20 +43,20 @@ export interface Prediction {
   readonly tookOver: string | null;
 }
 
-/** The file that scripts/faults.mjs names; nothing is kept otherwise. */
+/** Appends the record to the file that scripts/faults.mjs names. Does nothing in other runs. */
 export function keepRecord(record: FaultRecord): void {
   const path = process.env['PGKEEPER_FAULT_RECORDS'];
   if (path !== undefined) appendFileSync(path, `${JSON.stringify(record)}\n`);
 }
 
-/** The longest time from `since` to `until` in which no client anywhere was told that its row is safe. */
+/** The longest gap between `since` and `until` in which no client received an acknowledgement. */
 export function longestSilence(all: readonly Acknowledged[], since: number, until: number): number {
   const times = all.map(({ at }) => at).filter((at) => at > since && at < until);
   const marks = [since, ...times.sort((a, b) => a - b), until];
   return Math.max(...marks.slice(1).map((at, i) => at - (marks[i] ?? at)));
 }
 
-/** `lost`: the rows that the master of the end does not have. */
+/** `lost`: the rows that the final master does not have. */
 export function overlapSince(all: readonly Acknowledged[], since: number, lost: readonly number[]): number {
   const late = all.filter(({ at }) => at > since);
   return overlapOf(late, new Set(lost));
@@ -69,12 +69,12 @@ export interface ToldEvent {
   readonly code: ReasonCode;
 }
 
-/** What `pgkeeper events` tells on that server, oldest first. */
+/** The output of `pgkeeper events` on that server, oldest first. */
 export async function toldBy(conninfo: string): Promise<readonly ToldEvent[]> {
   return parsed<ToldEvent[]>(await pgkeeper(['events', '--json', '--limit', '600', '-d', conninfo]));
 }
 
-/** Every fault has many of these, and they explain little. */
+/** Codes left out of the summary. Every fault produces many of them, and they explain little. */
 const background: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'node-lost',
   'node-back',
@@ -87,7 +87,7 @@ const background: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'master-back',
 ]);
 
-/** Node by node, the codes in the order of their first time, with how often there were more. */
+/** Lists each node's codes in order of first occurrence, with a count for repeated ones. */
 export function summaryOf(events: readonly ToldEvent[], nameOf: (node: string) => string): string {
   const shown = events
     .filter(({ code }) => !background.has(code))

@@ -1,6 +1,6 @@
 /**
- * A cluster whose nodes are hosts of their own, a client on each of them, and what one fault did to it: which rows were
- * acknowledged by whom, and when. Where a case ends the scene is made whole again for the next one.
+ * A cluster for fault tests: each node is a separate host with a local client. It records which server
+ * acknowledged each row, and when. The cluster is restored to health between cases.
  */
 
 import { cpSync, existsSync } from 'node:fs';
@@ -26,27 +26,27 @@ export const facts: ClusterFacts = { postgres: installation.version, failoverTim
 export interface SceneOptions extends Partial<ClusterOptions> {
   readonly nodes: number;
   readonly syncNames: string;
-  /** Before the first server is made, in the folder that will hold one folder a node. */
+  /** Runs before the first server is created. `folder` will contain one subfolder per node. */
   readonly prepare?: (folder: string) => void;
-  /** After the last process is gone. */
+  /** Runs after the last process has exited. */
   readonly dismantle?: (folder: string) => void;
 }
 
-/** As the README says; and the log has also what is decided again and again. */
+/** The retry interval is the recommended one. The debug level also logs repeated decisions. */
 const sceneSettings = { wal_retrieve_retry_interval: '500ms', 'pg_keeper.log_level': 'debug' };
-const wholeBoundMs = 90_000;
+const recoveryTimeoutMs = 90_000;
 
 export class FaultScene {
   readonly options: SceneOptions;
   readonly hosts: Hosts;
   readonly cluster: TestCluster;
   readonly clients = new Map<string, ClientBeside>();
-  /** The fault of the present case. */
+  /** When the current case injected its fault, as performance.now(). */
   since = 0;
   #master: TestNode | null = null;
   #lastEvent = 0;
   #decided = new Map<string, number>();
-  /** Lost with synchronous replication off, and counted already. */
+  /** Rows lost with synchronous replication off that an earlier case has already counted. */
   readonly #writtenOff = new Set<number>();
   #removed = false;
   /** Set by `crashMaster`: what `explain` said before, and when the operator followed its advice. */
@@ -78,7 +78,7 @@ export class FaultScene {
       client.start();
       this.clients.set(name, client);
     });
-    await until('the client beside n1 writes', () => this.all.some(({ server }) => server === 'n1'));
+    await until('the client on n1 writes', () => this.all.some(({ server }) => server === 'n1'));
   }
 
   async remove(): Promise<void> {
@@ -87,7 +87,7 @@ export class FaultScene {
     this.#keepLogs();
     this.hosts.heal();
     await Promise.all(this.cluster.nodes.map(({ worker }) => worker.kill()));
-    // A guard would still mark the files of a server whose worker is gone.
+    // Kill the guards, or they would write fence files now that the workers are gone.
     this.#signalGuards('SIGKILL');
     await Promise.all(this.cluster.nodes.map(({ server }) => server.remove()));
     this.options.dismantle?.(this.cluster.folder);
@@ -100,7 +100,7 @@ export class FaultScene {
     for (const pid of this.cluster.nodes.flatMap(guardsOf)) process.kill(pid, signal);
   }
 
-  /** To look into what surprises, after the folder of the cluster is gone. */
+  /** Copies the logs to PGKEEPER_FAULT_LOGS, so that they outlive the cluster's folder. */
   #keepLogs(): void {
     const kept = process.env['PGKEEPER_FAULT_LOGS'];
     if (kept === undefined) return;
@@ -117,7 +117,7 @@ export class FaultScene {
     for (const client of this.clients.values()) client.stop();
     for (const { worker } of this.cluster.nodes) worker.killNow();
     this.#signalGuards('SIGKILL');
-    // SIGKILL reaches what is frozen, too.
+    // SIGKILL also ends frozen processes.
     endEverythingIn(this.cluster.folder);
     this.options.dismantle?.(this.cluster.folder);
     this.cluster.removeNow();
@@ -129,7 +129,7 @@ export class FaultScene {
     return [...this.clients.values()].flatMap(({ acknowledged }) => acknowledged);
   }
 
-  /** When the case began. */
+  /** The master at the start of the current case. */
   get master(): TestNode {
     if (this.#master === null) throw new Error('no case has begun');
     return this.#master;
@@ -155,7 +155,7 @@ export class FaultScene {
     this.strike();
   }
 
-  /** The fault comes now. */
+  /** Records that the fault is injected now. */
   strike(): void {
     this.since = performance.now();
   }
@@ -192,7 +192,7 @@ export class FaultScene {
     };
   }
 
-  /** All that belongs to a host: its server, its worker, its guard. */
+  /** Freezes a whole host: server, worker and guard. */
   freeze(node: TestNode): void {
     for (const pid of guardsOf(node)) process.kill(pid, 'SIGSTOP');
     node.worker.freeze();
@@ -205,7 +205,7 @@ export class FaultScene {
     for (const pid of guardsOf(node)) process.kill(pid, 'SIGCONT');
   }
 
-  /** As a power cut would. */
+  /** Kills server, worker and guard, like a power failure. */
   async killAll(node: TestNode): Promise<void> {
     for (const pid of guardsOf(node)) process.kill(pid, 'SIGKILL');
     node.worker.killNow();
@@ -213,17 +213,17 @@ export class FaultScene {
     await node.worker.kill();
   }
 
-  /** `ms` at the usual T of 3 s, longer where that is. */
+  /** Sleeps for `ms`, scaled up if T is longer than the usual 3 s. */
   lasting(ms: number): Promise<void> {
     return delay((ms * keepaliveMs) / 1000);
   }
 
-  /** A row sent after now and acknowledged by anybody, or by that node. */
+  /** Waits until a row sent from now on is acknowledged, by node `by` or (null) by any node. */
   async untilWriting(by: TestNode | null = null): Promise<Acknowledged> {
     return this.#untilAcknowledged(performance.now(), (row) => by === null || row.server === by.name);
   }
 
-  /** The first server other than the master of the beginning that acknowledged a row sent after the fault. */
+  /** Waits until a server other than the original master acknowledges a row sent after the fault. */
   async untilTakenOver(): Promise<TestNode> {
     const row = await this.#untilAcknowledged(this.since, ({ server }) => server !== this.#master?.name);
     return this.cluster.node(row.server);
@@ -238,7 +238,10 @@ export class FaultScene {
     );
   }
 
-  /** Everything healed, one master, every node following, every vote held. Resolves with the master. */
+  /**
+   * Removes all faults. Waits until there is one master that holds every vote and every standby streams.
+   * Returns the master.
+   */
   async untilWhole(): Promise<TestNode> {
     this.hosts.heal();
     for (const node of this.cluster.nodes) {
@@ -246,7 +249,7 @@ export class FaultScene {
       if (!node.worker.isRunning()) node.worker.start();
     }
     return until(
-      'the cluster is whole',
+      'the cluster has recovered',
       async () => {
         const master = await this.cluster.master();
         if (master === null) return null;
@@ -254,17 +257,17 @@ export class FaultScene {
         await untilAllVote(this.cluster, master.name);
         return master;
       },
-      wholeBoundMs,
+      recoveryTimeoutMs,
       100,
     );
   }
 
-  /** Of the present case. */
+  /** The events of the current case. */
   async events(master: TestNode): Promise<readonly ToldEvent[]> {
     return (await toldBy(master.server.conninfo())).filter(({ id }) => id > this.#lastEvent);
   }
 
-  /** Decisions of the present case in the workers' own logs. */
+  /** Counts the current case's decisions with this reason in the workers' logs. */
   decided(reason: string): number {
     return this.cluster.nodes
       .flatMap(({ name, worker }) => worker.decisions().slice(this.#decided.get(name) ?? 0))

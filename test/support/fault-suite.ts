@@ -1,6 +1,6 @@
 /**
- * A file of the fault suite: one scene, one case after the other on it. What must hold after every case is judged here; a case
- * says which fault there is, whether the master must change, and which codes `pgkeeper events` must tell.
+ * Runs the cases of one fault test file in order on one cluster, and checks the guarantees after each. A case
+ * injects the fault and says whether the master must change and which codes `pgkeeper events` must report.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -23,18 +23,21 @@ import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 import { skipLoudly } from './skip.js';
 
 export interface Expected {
-  /** Is another node master at the end? 'either' where the fault leaves that to chance. */
+  /** Which node is master at the end; 'either' if that depends on timing. */
   readonly master: 'same' | 'another' | 'either';
-  /** What `pgkeeper events` must have told, in any order. */
+  /** Codes that `pgkeeper events` must report, in any order. */
   readonly codes: readonly ReasonCode[];
-  /** No protocol can keep these two apart without synchronous replication: the overlap is measured only. */
+  /**
+   * Measure the overlap, but allow it. For cases where no protocol can prevent it without synchronous
+   * replication.
+   */
   readonly mayOverlap?: boolean;
 }
 
 export interface CaseOptions {
-  /** Runs within `npm test` as well. */
+  /** Also runs in `npm test`. */
   readonly quick?: boolean;
-  /** What is missing on this machine; null = nothing. */
+  /** Why this machine cannot run the case; null = it can. */
   readonly whyNot?: string | null;
 }
 
@@ -44,7 +47,10 @@ export type Case = (
   run: (scene: FaultScene) => Promise<Expected>,
 ) => void;
 
-/** The fault has just struck: another node takes over, and it stays as it is for a while longer. */
+/**
+ * Call after injecting a fault. Waits until another node takes over, then leaves the fault in place for 2 s
+ * more.
+ */
 export async function takenOver(scene: FaultScene, codes: Expected['codes']): Promise<Expected> {
   const next = await scene.untilTakenOver();
   await scene.untilWriting(next);
@@ -74,7 +80,7 @@ export function faultSuite(title: string, options: SceneOptions, declare: (step:
           skipLoudly(context, whyNot);
           return;
         }
-        await play(title, name, scene, run);
+        await runCase(title, name, scene, run);
       });
     cases.push({ name, add });
   });
@@ -97,7 +103,7 @@ export function faultSuite(title: string, options: SceneOptions, declare: (step:
   });
 }
 
-async function play(
+async function runCase(
   suite: string,
   name: string,
   scene: FaultScene,
@@ -110,7 +116,7 @@ async function play(
     const now = await scene.untilWhole();
     await scene.untilWriting(now);
     const end = performance.now();
-    const events = await untilTold(scene, now, expected.codes);
+    const events = await untilReported(scene, now, expected.codes);
     const lost = await scene.lost(now);
     const rows = scene.all.filter(({ at }) => at > scene.since);
     const measured: Measured = {
@@ -130,14 +136,14 @@ async function play(
       events: summaryOf(events, rolesOf(scene, old, now)),
       told: events,
     });
-    judge(measured, expectedOf(scene, expected), old, now, events, lost);
+    assertOutcome(measured, expectedOf(scene, expected), old, now, events, lost);
   } catch (error) {
     throw withLogs(error, scene.cluster.logs());
   }
 }
 
-/** Events reach the registry with the next report of their worker. */
-async function untilTold(
+/** Waits for `codes`. Events reach the registry only with their worker's next report. */
+async function untilReported(
   scene: FaultScene,
   master: TestNode,
   codes: readonly ReasonCode[],
@@ -147,20 +153,20 @@ async function untilTold(
     told = await scene.events(master);
     return codes.every((code) => told.some((event) => event.code === code));
   };
-  await until('all is told', isComplete, eventsBoundMs, 300).catch(() => undefined);
+  await until('all expected events are reported', isComplete, eventsBoundMs, 300).catch(() => undefined);
   return told;
 }
 
 /**
- * What comes in each round of an outage is told some times only (core/links/turn.ts), in an earlier case of this scene perhaps: then
- * the worker's own log must have it of this case.
+ * Events that recur in every round of an outage are reported only a few times (core/links/turn.ts), perhaps
+ * in an earlier case. For those codes, an entry in a worker's log during this case is enough.
  */
 function expectedOf(scene: FaultScene, expected: Expected): Expected {
   const isInLog = (code: ReasonCode) => isRecurring(code) && scene.decided(code) > 0;
   return { ...expected, codes: expected.codes.filter((code) => !isInLog(code)) };
 }
 
-function judge(
+function assertOutcome(
   measured: Measured,
   expected: Expected,
   old: TestNode,
@@ -171,17 +177,17 @@ function judge(
   const codes = new Set(events.map(({ code }) => code));
   if (measured.sync) assertNoneLost(lost, now.name);
   if (expected.mayOverlap !== true) assertNoOverlap(measured.overlapMs);
-  if (measured.prediction !== null) judgePrediction(measured.prediction);
+  if (measured.prediction !== null) assertPrediction(measured.prediction);
   if (expected.master === 'same') {
-    assert.equal(now.name, old.name, 'the master is the same');
-    assert.equal(measured.promotions, 0, 'nobody was promoted');
+    assert.equal(now.name, old.name, 'the master has not changed');
+    assert.equal(measured.promotions, 0, 'no server was promoted');
   } else if (expected.master === 'another') {
     assert.notEqual(now.name, old.name, 'another node is master');
   }
   assert.deepEqual(
     expected.codes.filter((code) => !codes.has(code)),
     [],
-    `codes that pgkeeper events must tell; it told ${[...codes].join(' ')}`,
+    `codes missing from pgkeeper events; it reported ${[...codes].join(' ')}`,
   );
 }
 
@@ -189,7 +195,7 @@ function judge(
  * `explain` assumes that the master stays away, so one that its worker has restarted contradicts nothing.
  * Clients write between the forecast and the crash, so any ranked candidate may have the most WAL by then.
  */
-function judgePrediction({ master, predicted, candidates, tookOver }: Prediction): void {
+function assertPrediction({ master, predicted, candidates, tookOver }: Prediction): void {
   if (tookOver === master) return;
   const isKept = predicted === null ? tookOver === null : tookOver !== null && candidates.includes(tookOver);
   assert.ok(isKept, `explain predicted ${predicted ?? 'nobody'}, and ${tookOver ?? 'nobody'} took over`);

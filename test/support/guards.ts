@@ -1,4 +1,4 @@
-/** The guards that run beside the servers of a testbed. */
+/** Finds and kills the guard processes of test servers. */
 
 import { readdirSync, readFileSync } from 'node:fs';
 import type { TestNode } from '../../src/testbed/cluster.js';
@@ -18,7 +18,7 @@ export function guardsOf(node: TestNode): readonly number[] {
   });
 }
 
-/** After its worker has ended. That of a standby may go by itself in the same moment. */
+/** Call after the worker has exited. A standby's guard may exit by itself at the same moment. */
 export function killGuards(node: TestNode): void {
   for (const pid of guardsOf(node)) {
     try {
@@ -29,9 +29,9 @@ export function killGuards(node: TestNode): void {
   }
 }
 
-/** Server, worker and guard end at once, as if the host had lost its power. */
+/** Kills server, worker and guard at once, like a power failure. */
 export async function losePower(node: TestNode): Promise<void> {
-  // The worker first: it would start another guard.
+  // Kill the worker first, or it would start another guard.
   node.worker.killNow();
   killGuards(node);
   node.server.kill();

@@ -1,7 +1,7 @@
 /**
- * Several hosts on one machine: a network namespace each, joined by a bridge that this process reaches too. Cuts are made
- * by giving a host a wrong hardware address for another: packets go out and nobody hears them, one way at a time. Other
- * faults of a link: refused by a firewall, no route, slow and lossy.
+ * Several hosts on one machine. Each is a network namespace on a bridge that this process can also reach. To
+ * cut a link in one direction, the sender gets a wrong MAC address for the receiver, so its packets are
+ * silently dropped. A link can also be refused by a firewall, lose its route, or become slow and lossy.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
@@ -13,9 +13,9 @@ export interface Place {
   readonly namespace: string;
 }
 
-/** Why hosts cannot be made here; null = they can. */
+/** Why this machine cannot create hosts; null = it can. */
 export function whyNoHosts(): string | null {
-  if (process.platform !== 'linux') return 'network namespaces are a Linux thing';
+  if (process.platform !== 'linux') return 'network namespaces need Linux';
   if (process.getuid?.() !== 0) return 'network namespaces need root';
   const probe = `pgk${process.pid}probe`;
   try {
@@ -23,13 +23,13 @@ export function whyNoHosts(): string | null {
     execFileSync('ip', ['netns', 'del', probe], { stdio: 'pipe' });
     return existsSync('/usr/bin/setpriv') ? null : 'setpriv (util-linux) is missing';
   } catch (error) {
-    return `network namespaces cannot be made here: ${error instanceof Error ? error.message.trim() : String(error)}`;
+    return `network namespaces cannot be created here: ${error instanceof Error ? error.message.trim() : String(error)}`;
   }
 }
 
-/** Why links cannot refuse; null = they can. */
+/** Why this machine cannot run the firewall; null = it can. */
 export function whyNoFirewall(): string | null {
-  return existsSync('/usr/sbin/nft') ? null : 'a firewall that refuses needs nft (apt-get install nftables)';
+  return existsSync('/usr/sbin/nft') ? null : 'refusing connections needs nft (apt-get install nftables)';
 }
 
 function ip(...args: readonly string[]): void {
@@ -40,7 +40,7 @@ const nowhere = '02:00:00:00:00:fe';
 const table = 'pgkeeper_test';
 let made = 0;
 
-/** What a killed run left: namespaces and bridges carry the pid of the process that made them. */
+/** Removes the namespaces and bridges of killed runs. Their names contain the pid of their creator. */
 function removeLeftovers(): void {
   const isDead = (pid: string | undefined) => pid !== undefined && !existsSync(`/proc/${pid}`);
   const namespaces = existsSync('/run/netns') ? readdirSync('/run/netns') : [];
@@ -89,7 +89,7 @@ export class Hosts {
     return { host: this.#address(name), port: 5432, namespace: this.#namespace(name) };
   }
 
-  /** Nothing that `from` sends reaches `to`; the other way is open. */
+  /** Drops all packets from `from` to `to`. The other direction stays open. */
   cutOneWay(from: string, to: string): void {
     this.#in(
       from,
@@ -110,12 +110,14 @@ export class Hosts {
     this.cutOneWay(b, a);
   }
 
-  /** From all other hosts, not from this process. */
+  /** Cuts a host off from all other hosts. This process can still reach it. */
   isolate(name: string, how: (a: string, b: string) => void = (a, b) => this.cut(a, b)): void {
     for (const other of this.#names) if (other !== name) how(name, other);
   }
 
-  /** Two hosts whose firewalls refuse each other: every packet but the refusal itself is answered with a TCP reset. */
+  /**
+   * Makes two hosts refuse each other: their firewalls answer every TCP packet, except a reset, with a reset.
+   */
   refuse(a: string, b: string): void {
     for (const [here, there] of [
       [a, b],
@@ -136,20 +138,21 @@ export class Hosts {
   }
 
   /**
-   * Two hosts without a route to each other: new connections fail at once (unreachable: EHOSTUNREACH; prohibit: EACCES, as
-   * by a local filter), old ones hear nothing.
+   * Removes the route between two hosts. New connections fail at once (unreachable: EHOSTUNREACH; prohibit:
+   * EACCES, as with a local filter). Existing connections go silent.
    */
   withoutRoute(a: string, b: string, kind: 'unreachable' | 'prohibit'): void {
     this.#in(a, 'route', 'replace', kind, `${this.#address(b)}/32`);
     this.#in(b, 'route', 'replace', kind, `${this.#address(a)}/32`);
   }
 
-  /** Between one host and all others, this process among them. */
+  /** Degrades the link between one host and all others, including this process. */
   async slow(name: string, quality: WireQuality): Promise<void> {
     const [near, far] = this.#wire(name);
     ip('link', 'add', near, 'type', 'veth', 'peer', 'name', far);
     ip('link', 'set', this.#outside(name), 'nomaster');
-    // Both ends belong to the wire: this machine must not answer for its own address there.
+    // Both devices belong to the slow link, so this machine must not answer ARP requests for its own address
+    // there.
     for (const device of [near, this.#outside(name)])
       writeFileSync(`/proc/sys/net/ipv4/conf/${device}/arp_ignore`, '8');
     ip('link', 'set', near, 'up');
@@ -190,7 +193,7 @@ export class Hosts {
     execFileSync('ip', ['netns', 'exec', this.#namespace(name), 'nft', rules], { stdio: 'pipe' });
   }
 
-  /** The two ends of the piece that is put in between. */
+  /** The names of the veth pair that is inserted for a slow link. */
   #wire(name: string): readonly [string, string] {
     return [`pw${this.#id}${name}`.slice(0, 15), `px${this.#id}${name}`.slice(0, 15)];
   }
@@ -220,6 +223,6 @@ function quietly(action: () => void): void {
   try {
     action();
   } catch {
-    // Not there (any more).
+    // There is nothing to remove.
   }
 }

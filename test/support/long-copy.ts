@@ -1,11 +1,14 @@
-/** What hours of copying bring about, in seconds: a start that waits for the test, and a master that has removed its old WAL meanwhile. */
+/**
+ * Simulates a copy that takes hours: the server's start waits for the test, while the master removes its old
+ * WAL.
+ */
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import type { TestServer } from '../../src/testbed/server.js';
 import { installation } from './failover-cluster.js';
 
-/** PostgreSQL's programs, of which pg_ctl waits until it may go on. */
+/** A folder of PostgreSQL's programs in which pg_ctl blocks until `goOn` is called. */
 export function heldStart(folder: string) {
   const place = freshFolder(folder, 'held');
   const [asked, free] = [join(place, 'asked'), join(place, 'free')];
@@ -17,7 +20,7 @@ export function heldStart(folder: string) {
   return { binDirectory: place, isAsked: () => existsSync(asked), goOn: () => writeFileSync(free, '') };
 }
 
-/** Everything that no slot holds. */
+/** Removes the old WAL that no slot retains. */
 export async function removeOldWal(master: TestServer): Promise<void> {
   const keep = async (change: string) => {
     await master.query(`alter system ${change}`);

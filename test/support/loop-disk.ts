@@ -1,4 +1,4 @@
-/** A file system of its own on a loop device, which a test may freeze, slow down and fill. Root only. */
+/** A file system on a loop device that a test can freeze, slow down and fill. Needs root. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,7 +16,7 @@ import { dirname, join } from 'node:path';
 import { until } from '../../src/testbed/until.js';
 
 const blkio = '/sys/fs/cgroup/blkio';
-/** Also if the test itself hangs on the frozen disk. */
+/** The disk thaws after this long, even if the test itself hangs on it. */
 const longestFreezeS = 120;
 
 const run = (program: string, ...args: readonly string[]) =>
@@ -62,7 +62,10 @@ export class LoopDisk {
     return found.dev === own.dev && found.ino === own.ino ? stdout.trim() : null;
   }
 
-  /** A process of its own freezes the disk, and thaws it when its input closes: however this process ends. */
+  /**
+   * A child process freezes the disk and thaws it when its input closes, so the disk thaws however this
+   * process ends.
+   */
   async whileFrozen<T>(work: () => Promise<T>): Promise<T> {
     // On a plain directory, fsfreeze would freeze the file system around it.
     assert.notEqual(this.#device(), null, `${this.path} is not the mount point of this loop disk`);
@@ -115,7 +118,7 @@ export class LoopDisk {
         if (pid !== '') moveTo(blkio, pid);
       rmdirSync(this.#cgroup);
     } catch {
-      // There is none, or a process has forked meanwhile.
+      // The cgroup does not exist, or a process has forked in the meantime.
     }
     return !existsSync(this.#cgroup);
   }
@@ -131,7 +134,7 @@ export class LoopDisk {
     }
   }
 
-  /** The loop device goes with the mount. */
+  /** Unmounting also releases the loop device. */
   remove(): void {
     this.#removeCgroup();
     if (this.#device() === null) return;

@@ -1,12 +1,12 @@
 /**
- * Stands in for systemd: a unix datagram socket that is read as systemd reads it. Node has no such sockets, so a few lines of
- * Perl listen, which every Debian has.
+ * A stand-in for systemd's notification socket. Node.js has no Unix datagram sockets, so a short Perl script
+ * listens. Every Debian system has Perl.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { until } from '../../src/testbed/until.js';
 
-/** A message a line, its assignments apart by tabs. */
+/** Prints one line per message, with tabs between the assignments. */
 const listener = `
   use Socket;
   socket(S, AF_UNIX, SOCK_DGRAM, 0) or die "socket: $!";
@@ -23,10 +23,11 @@ export interface Notification {
   readonly assignments: readonly string[];
 }
 
-/** Why it cannot be tried here, or null. */
+/** Why this machine cannot run the listener; null = it can. */
 export function whyNoNotifySocket(): string | null {
   if (process.platform !== 'linux') return 'systemd is on Linux only';
-  if (spawnSync('perl', ['-MSocket', '-e', '1']).status !== 0) return 'no perl that could listen';
+  if (spawnSync('perl', ['-MSocket', '-e', '1']).status !== 0)
+    return 'the listener needs perl with the Socket module';
   if (spawnSync('systemd-notify', ['--version']).status !== 0)
     return 'no systemd-notify (apt-get install systemd)';
   return null;
@@ -41,25 +42,25 @@ export class NotifySocket {
     this.path = path;
     this.#listener = spawn('perl', ['-e', listener, path], { stdio: ['ignore', 'pipe', 'inherit'] });
     const { stdout } = this.#listener;
-    if (stdout === null) throw new Error('no output of the listener');
+    if (stdout === null) throw new Error('the listener has no standard output');
     createInterface({ input: stdout }).on('line', (line) => {
-      // BARRIER=1 is systemd-notify waiting until it was heard.
+      // systemd-notify sends BARRIER=1 to wait until its message has been read.
       if (line !== 'BARRIER=1')
         this.notifications.push({ at: performance.now(), assignments: line.split('\t') });
     });
   }
 
-  /** The first one since then that says so. */
+  /** Waits for the first notification since `since` that contains `assignment`. */
   async untilSaid(assignment: string, since = 0, boundMs = 30_000): Promise<Notification> {
     return until(
-      `the service manager is told ${assignment}`,
+      `the service manager receives ${assignment}`,
       () => this.said(assignment, since)[0],
       boundMs,
       5,
     );
   }
 
-  /** By its beginning, or whole. */
+  /** The notifications with an assignment that starts with `assignment`. */
   said(assignment: string, since = 0): readonly Notification[] {
     return this.notifications.filter(
       ({ at, assignments }) => at >= since && assignments.some((one) => one.startsWith(assignment)),

@@ -1,4 +1,4 @@
-/** What a command's outcome must be. */
+/** Assertions on the exit code and output of a command. */
 import assert from 'node:assert/strict';
 import type { Outcome } from './command-line.js';
 

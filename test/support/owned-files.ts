@@ -1,4 +1,4 @@
-/** Files of the user who runs the testbed's servers, or of somebody else. */
+/** Changes the owner of test files. */
 import { chownSync } from 'node:fs';
 
 export function giveAway(path: string, uid: number, gid: number): void {

@@ -1,4 +1,6 @@
-/** A real PgBouncer on the loopback, transaction pooling, and clients that write through it all the time. */
+/**
+ * A real PgBouncer on loopback in transaction pooling mode, and clients that write through it continuously.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -83,7 +85,7 @@ export class TestPgBouncer {
     return client;
   }
 
-  /** By what its console says to a PAUSE; one that was not paused is resumed again. */
+  /** Probes with PAUSE, which fails if PgBouncer is already paused. Resumes it if the probe succeeded. */
   async isPaused(): Promise<boolean> {
     const client = await this.connect('pgkeeper', 'pgbouncer');
     try {
@@ -109,16 +111,16 @@ export class TestPgBouncer {
 
   async remove(): Promise<void> {
     this.#child?.kill('SIGKILL');
-    await until('PgBouncer is gone', () => this.#child === null || this.#child.signalCode !== null);
+    await until('PgBouncer has exited', () => this.#child === null || this.#child.signalCode !== null);
     rmSync(this.folder, { recursive: true, force: true });
   }
 }
 
-/** One client, one session, one insert after the other. An error ends nothing: it is kept. */
+/** A client that inserts rows one by one in a single session. It records errors and reconnects. */
 export class PooledWriter {
   readonly acknowledged: number[] = [];
   readonly errors: string[] = [];
-  /** Of one insert, ms. */
+  /** Duration of the slowest insert, ms. */
   longestMs = 0;
   #next: number;
   #stopped = false;

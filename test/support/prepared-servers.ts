@@ -1,6 +1,7 @@
 /**
- * Servers of test clusters as copies of one that was made once: initdb, the registry and base copies would take most of the time
- * in which a cluster comes to be, and tests of their own are about those. So all such clusters have one system identifier.
+ * Creates test servers by copying a cached data directory. initdb, the registry and base backups would take
+ * most of a cluster's setup time, and other tests cover them. As a result, all these clusters share one
+ * system identifier.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -13,14 +14,14 @@ import { type ClusterOptions, keeperRole, TestCluster } from '../../src/testbed/
 import { grantsFile } from '../../src/testbed/grants.js';
 import type { TestServer } from '../../src/testbed/server.js';
 
-/** Beside the compiled tests, for the next run too. */
+/** The cache is next to the compiled tests, so later runs reuse it. */
 const kept = fileURLToPath(new URL('../../prepared', import.meta.url));
 
-/** A standby may not have less of these than the server that its data come from. */
+/** Settings that must not be lower on a standby than on the server that its data came from. */
 const isBound =
   /^max_(connections|wal_senders|worker_processes|prepared_transactions|locks_per_transaction)$/;
 
-/** Option of a cluster; none where the servers have to be made one by one. */
+/** Returns the `makeServers` option for a cluster, or nothing if its options rule out the cached copy. */
 export function preparedServers(options: Partial<ClusterOptions> = {}): Pick<ClusterOptions, 'makeServers'> {
   const { release, tablespace, superuser, settings = {} } = options;
   const isPlain = release === undefined && tablespace === undefined && superuser === undefined;
@@ -40,7 +41,7 @@ async function makeServers(cluster: TestCluster, names: readonly string[]): Prom
   await Promise.all(others.map((server) => server.start()));
 }
 
-/** Data of a server that was stopped cleanly, with the registry and no node. */
+/** The data directory of a cleanly stopped server, with the registry installed and no node registered. */
 async function preparedData(installation: PostgresInstallation): Promise<string> {
   const place = join(kept, `${installation.version}-${fingerprint(installation)}`);
   if (existsSync(place)) return place;
@@ -57,7 +58,7 @@ async function preparedData(installation: PostgresInstallation): Promise<string>
     try {
       renameSync(half, place);
     } catch (error) {
-      // Another test was faster.
+      // Another test has filled the cache first.
       rmSync(half, { recursive: true, force: true });
       if (!existsSync(place)) throw error;
     }
@@ -67,7 +68,7 @@ async function preparedData(installation: PostgresInstallation): Promise<string>
   }
 }
 
-/** Of whatever else the data come from. */
+/** A hash of the other inputs of the cached data: PostgreSQL's path, the grants and the migrations. */
 function fingerprint({ binDirectory }: PostgresInstallation): string {
   const migrations = migrationsFolder();
   const hash = createHash('sha256').update(binDirectory).update(readFileSync(grantsFile()));
@@ -75,7 +76,7 @@ function fingerprint({ binDirectory }: PostgresInstallation): string {
   return hash.digest('hex').slice(0, 12);
 }
 
-/** With owners, which Node.js would not copy. */
+/** Uses cp, because Node.js would not preserve the owners. */
 function copyFolder(from: string, to: string): void {
   execFileSync('cp', ['-a', `${from}/.`, to]);
 }

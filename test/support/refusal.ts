@@ -1,4 +1,6 @@
-/** What a refused statement tells its caller, all fields of it: the place to look for clear words and for secrets. */
+/**
+ * Captures all fields of a statement's error, so that tests can check its wording and search it for secrets.
+ */
 import assert from 'node:assert/strict';
 
 export interface Refusal {
@@ -19,7 +21,7 @@ interface ServerError {
   readonly internalQuery?: string;
 }
 
-/** Fails if the statement succeeds, or fails without an answer of the server. */
+/** Fails if the statement succeeds, or if its error does not come from the server. */
 export async function refusal(statement: Promise<unknown>): Promise<Refusal> {
   let found: ServerError | null = null;
   try {
@@ -29,7 +31,7 @@ export async function refusal(statement: Promise<unknown>): Promise<Refusal> {
   }
   assert.ok(found !== null, 'the statement was expected to be refused');
   const { code, message, detail, hint, where, internalQuery } = found;
-  assert.ok(code !== undefined, `refused by the server, not by ${String(found)}`);
+  assert.ok(code !== undefined, `expected an error from the server, got ${String(found)}`);
   const text = [message, detail, hint, where, internalQuery].filter((part) => part !== undefined).join('\n');
   return { code, message, hint: hint ?? '', text };
 }

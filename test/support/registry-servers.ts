@@ -1,6 +1,6 @@
 /**
- * A master with the registry and standbys that stream from it, no workers: what the SQL functions need. Everything they store can
- * be looked at in one piece, and what they say in refusing is searched for secrets.
+ * A master with the registry and streaming standbys, but no workers, for tests of the SQL functions. Tests
+ * can take a snapshot of all stored data, and error messages are searched for secrets.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,10 @@ import { type Refusal, refusal } from './refusal.js';
 const host = '127.0.0.1';
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
 
-/** Needs every kind of quoting there is. Servers ask `secretive` (superuser) and `guarded` (no rights yet) for it, and trust everybody else. */
+/**
+ * Needs every kind of quoting. The roles `secretive` (superuser) and `guarded` (no privileges yet) must give
+ * it. All other roles are trusted.
+ */
 export const password = `hush: it's a \\ "secret"`;
 const traceOfPassword = /hush/;
 
@@ -34,7 +37,7 @@ export class RegistryServers {
   readonly folder = makeTestFolder();
   readonly #servers = new Map<string, TestServer>();
 
-  /** The first is the master. */
+  /** The first name is the master. */
   async create(names: readonly string[]): Promise<void> {
     const [first = '', ...others] = names;
     const master = await this.initialise(first);
@@ -58,7 +61,7 @@ export class RegistryServers {
     );
   }
 
-  /** A server of its own, with a system identifier of its own; not started. */
+  /** Creates an independent server with a new system identifier, without starting it. */
   async initialise(name: string): Promise<TestServer> {
     const server = await this.#newServer(name);
     await server.initialise();
@@ -82,7 +85,7 @@ export class RegistryServers {
 
   get(name: string): TestServer {
     const server = this.#servers.get(name);
-    assert.ok(server !== undefined, `there is a server ${name}`);
+    assert.ok(server !== undefined, `there is no server ${name}`);
     return server;
   }
 
@@ -92,7 +95,7 @@ export class RegistryServers {
     return first;
   }
 
-  /** With the password. */
+  /** A conninfo that includes the password. */
   secretConninfo(name: string, role = 'secretive'): string {
     return withKeywords(this.get(name).conninfo(role), { password });
   }
@@ -131,7 +134,7 @@ export class RegistryServers {
     );
   }
 
-  /** Everything there is to store in. */
+  /** A snapshot of node_info, cluster_state, events and node_state. */
   async stored(): Promise<unknown> {
     const [row] = await this.master.query<{ stored: unknown }>(
       `select jsonb_build_object(
@@ -143,7 +146,7 @@ export class RegistryServers {
     return row?.stored;
   }
 
-  /** The statement is refused in these words, nothing of it is stored, and no word of the answer is secret. */
+  /** Asserts that the statement fails with `message`, stores nothing, and does not reveal the password. */
   async refused(statement: () => Promise<unknown>, message: RegExp): Promise<Refusal> {
     const earlier = await this.stored();
     const found = await refusal(statement());
@@ -153,7 +156,7 @@ export class RegistryServers {
     return found;
   }
 
-  /** No server has written a secret into its log. */
+  /** Asserts that no server has logged the password. */
   assertSilentLogs(): void {
     for (const server of this.#servers.values()) {
       const lines = server.log().split('\n');
@@ -165,7 +168,7 @@ export class RegistryServers {
     }
   }
 
-  /** So many standbys stream under that name, and have replayed all that is written by now. */
+  /** Waits until `count` standbys stream under this name and have replayed all WAL written so far. */
   async untilStreaming(applicationName: string, count = 1): Promise<void> {
     const [position] = await this.master.query<{ lsn: string }>('select pg_current_wal_lsn()::text as lsn');
     await until(`${count} servers stream as ${applicationName}`, async () => {

@@ -1,11 +1,11 @@
-/** The command line and the objects of a release, built from the repository's history in a folder of its own. */
+/** Builds the program and SQL objects of a past release from git history, in a temporary folder. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageFolder } from './extension-files.js';
 
-/** The commit that each release is. */
+/** The commit of each release. */
 const releases: Readonly<Record<string, string>> = { '0.1.0': '7eb9db6', '0.2.0': '052a132' };
 
 export class ReleasedProgram {
@@ -15,7 +15,7 @@ export class ReleasedProgram {
     this.#folder = folder;
   }
 
-  /** Null where the history is not there: a package, a shallow clone. */
+  /** Returns null if the git history is missing, as in a package or a shallow clone. */
   static build(version: string): ReleasedProgram | null {
     const commit = releases[version] ?? '';
     const git = (...args: readonly string[]) =>

@@ -1,10 +1,10 @@
-/** A copy of the built program that can be taken away under running workers, as an uninstallation does. */
+/** A copy of the built program that a test can delete while workers run, as an uninstall would. */
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** Of the compiled tests: build/test/support -> the repository. */
+/** The repository root, relative to build/test/support. */
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 export class RemovableProgram {

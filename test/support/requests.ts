@@ -1,4 +1,4 @@
-/** The table pgkeeper.requests as tests read it. */
+/** Reads the table pgkeeper.requests. */
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 
@@ -16,7 +16,7 @@ export async function requestOf(node: TestNode, id: number): Promise<Request | n
   return rows[0] ?? null;
 }
 
-/** On a server that takes writes, once nothing more comes of it. */
+/** Waits until the request reaches a final state. `node` must be writable. */
 export function untilFinished(node: TestNode, id: number): Promise<Request> {
   return until(
     `request ${id} is finished`,

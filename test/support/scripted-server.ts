@@ -1,16 +1,16 @@
-/** A server that speaks PostgreSQL's protocol and answers each statement as a test says: with rows, an error, or not at all. */
+/** A fake server that speaks PostgreSQL's protocol. A test scripts each reply: rows, an error, or silence. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, TLSSocket } from 'node:tls';
 
 export type Row = Readonly<Record<string, string | boolean | Date>>;
 
-/** 'silence'; 'cut' ends the connection; any other text is the message of an error. */
+/** Rows, 'silence' (no reply), 'cut' (close the connection), or the text of an error. */
 export type Answer = readonly Row[] | string;
 
 export interface Script {
   readonly answer: (statement: string) => Answer;
-  /** TLS is offered with these, as PEM; default: none. */
+  /** Certificate and key in PEM format. Without them, the server offers no TLS. */
   readonly tls?: { readonly cert: string; readonly key: string };
   readonly asksPassword?: boolean;
 }
@@ -20,7 +20,7 @@ const sslRequest = 80877103;
 
 export class ScriptedServer {
   readonly port: number;
-  /** Names that were asked for in TLS, and passwords that were given. */
+  /** The TLS server names (SNI) and the passwords that clients have sent. */
   readonly names: (string | false | null)[] = [];
   readonly passwords: string[] = [];
   readonly #server: Server;
@@ -83,7 +83,7 @@ export class ScriptedServer {
   }
 }
 
-/** Takes the messages apart; the extended protocol is answered at its end (Sync). */
+/** Splits the stream into messages. An extended-protocol query is answered at its Sync message. */
 function reader(socket: Socket, { answer }: Script): (chunk: Buffer) => void {
   let rest = Buffer.alloc(0);
   let prepared = '';

@@ -56,7 +56,10 @@ export class ServerPair {
     });
   }
 
-  /** Promotes the standby and kills the master. `diverge` writes to the old master in between. Returns that. */
+  /**
+   * Promotes the standby and kills the old master, which it returns. `diverge` writes to the old master in
+   * between.
+   */
   async failOver(diverge?: (old: TestServer) => Promise<unknown>): Promise<TestServer> {
     const [old, next] = [this.master, this.standby];
     await this.untilReplayed();
@@ -69,7 +72,7 @@ export class ServerPair {
     return old;
   }
 
-  /** Of the standby. It runs as the server's user, as a worker does. */
+  /** Rejoins the standby. The command runs as the server's user, as a worker does. */
   async rejoin(...more: readonly string[]): Promise<Rejoined> {
     const { dataDirectory } = this.standby;
     const own = [

@@ -1,4 +1,4 @@
-/** What a worker's commands know of their session, for tests that run them without a worker. */
+/** A session context, for tests that run a worker's commands without a worker. */
 import type pg from 'pg';
 import type { SessionContext } from '../../src/postgres/session-context.js';
 

@@ -1,4 +1,4 @@
-/** Skipping says so where nobody can overlook it: a test that did not run proves nothing. */
+/** Skips a test with a prominent message, because a test that did not run proves nothing. */
 import type { TestContext } from 'node:test';
 
 export function skipLoudly(context: TestContext, why: string): void {

@@ -1,6 +1,7 @@
-# Joins two network devices as a long wire would: every frame waits DELAY ms (and up to JITTER ms more, in order), LOSS percent
-# of them never arrive. For kernels without netem. Perl, because Node.js has no packet sockets; its base package has all of this.
-# Usage: slow-link.pl DEVICE DEVICE DELAY JITTER LOSS. Says "joined" when it carries frames; ends with its standard input.
+# Relays frames between two network devices, for kernels without netem. Each frame is delayed by DELAY ms plus
+# up to JITTER ms, in order, and LOSS percent are dropped. Written in Perl, because Node.js has no packet
+# sockets. Usage: slow-link.pl DEVICE DEVICE DELAY JITTER LOSS. Prints "joined" when it is ready, and exits
+# when its standard input closes.
 use strict;
 use warnings;
 use Socket;
@@ -15,7 +16,7 @@ sub open_device {
     open(my $file, '<', "/sys/class/net/$device/ifindex") or die "$device: $!\n";
     chomp(my $index = <$file>);
     socket(my $socket, $AF_PACKET, SOCK_RAW, unpack('S', pack('n', $ALL_PROTOCOLS))) or die "packet socket: $!\n";
-    # The kernel's header travels along: frames that were never cut into packets or summed up arrive as they were sent.
+    # Keep the kernel's vnet header, so that frames with offloaded segmentation or checksums arrive intact.
     setsockopt($socket, $SOL_PACKET, $VNET_HDR, pack('i', 1)) or die "vnet header: $!\n";
     setsockopt($socket, $SOL_PACKET, $IGNORE_OUTGOING, pack('i', 1)) or die "ignore outgoing: $!\n";
     setsockopt($socket, SOL_SOCKET, SO_RCVBUF, pack('i', 4 << 20));

@@ -1,6 +1,6 @@
 /**
- * A long or bad wire in place of a direct one: a process that holds every frame back and loses some. Used everywhere
- * instead of tc's netem, which the kernels of small virtual machines often lack.
+ * A slow or lossy link, made by a process that delays every frame and drops some. It replaces tc's netem,
+ * which the kernels of small virtual machines often lack.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 export interface WireQuality {
   /** One way, ms. */
   readonly delayMs: number;
-  /** Up to so much more, ms. */
+  /** Maximum extra delay, ms. */
   readonly jitterMs?: number;
   readonly lossPercent?: number;
 }
@@ -20,7 +20,7 @@ export function whyNoSlowLinks(): string | null {
   return existsSync('/usr/bin/perl') ? null : 'delay and loss need perl';
 }
 
-/** Resolves when frames pass. Ends with this process, or with `end`. */
+/** `join` resolves once frames are relayed. The relay stops on `end`, or when this process exits. */
 export class SlowLink {
   readonly #child: ChildProcess;
 

@@ -1,4 +1,7 @@
-/** One worker's kept session to one real server, command by command: what it answers, or how the session ended. */
+/**
+ * Drives a worker's vote session on a real server, one command at a time. Returns each reply or the session's
+ * loss.
+ */
 import assert from 'node:assert/strict';
 import type { Command, Heed } from '../../src/core/model/effects.js';
 import type { Answer, KeeperEvent } from '../../src/core/model/events.js';
@@ -37,7 +40,7 @@ export class VoteSession {
     }
   }
 
-  /** How the attempt ended. */
+  /** Returns the event that reports the outcome of the connection attempt. */
   async open(conninfo: string, database = 'postgres'): Promise<KeeperEvent> {
     this.#sessions.open({ voter: 'n', conninfo, database, attempt: 1, witness: null });
     return this.#next();

@@ -1,7 +1,8 @@
-/*
- * Preloaded into the programs of one host: their wall clock is ahead of the machine's by the seconds in the file
- * WALL_CLOCK_OFFSET (eight bytes, native order), which may change at any time. Monotonic clocks are left alone.
- * libfaketime does this too, but shares a semaphore that root's and PostgreSQL's processes cannot both open.
+/**
+ * Preloaded into the programs of one host to shift their wall clock. The offset in seconds is in the file
+ * WALL_CLOCK_OFFSET (eight bytes, native byte order), and may change at any time. Monotonic clocks are
+ * unaffected. libfaketime does this too, but shares a semaphore that root's and PostgreSQL's processes cannot
+ * both open.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,4 +1,7 @@
-/** Wall clocks of single hosts that jump while their monotonic clocks go on, by a small preloaded library (wall-clock.c). */
+/**
+ * Shifts the wall clock of single hosts with a preloaded library (wall-clock.c). Monotonic clocks are
+ * unaffected.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,11 +11,9 @@ import { fileURLToPath } from 'node:url';
 const source = fileURLToPath(new URL('../../../test/support/wall-clock.c', import.meta.url));
 
 export function whyNoWallClocks(): string | null {
-  if (process.platform !== 'linux') return 'wall clocks of single hosts are made for Linux';
+  if (process.platform !== 'linux') return 'clock jumps need Linux';
   const compiler = spawnSync('cc', ['--version'], { stdio: 'ignore' });
-  return compiler.status === 0
-    ? null
-    : 'wall clocks that jump need a C compiler (apt-get install gcc libc6-dev)';
+  return compiler.status === 0 ? null : 'clock jumps need a C compiler (apt-get install gcc libc6-dev)';
 }
 
 export class WallClocks {
@@ -27,17 +28,17 @@ export class WallClocks {
     execFileSync('cc', ['-shared', '-fPIC', '-O2', '-o', this.#library, source, '-ldl'], { stdio: 'pipe' });
   }
 
-  /** For the processes of that host; its clock is right until it is set. */
+  /** The environment for a host's processes. Its clock is correct until `set` is called. */
   environmentOf(host: string): Readonly<Record<string, string>> {
     writeFileSync(this.#offsetOf(host), Buffer.alloc(8));
     return { LD_PRELOAD: this.#library, WALL_CLOCK_OFFSET: this.#offsetOf(host) };
   }
 
-  /** Seconds ahead of this machine's clock; seen at once. */
+  /** Sets a host's clock `seconds` ahead of this machine's, with immediate effect. */
   set(host: string, seconds: number): void {
     const bytes = Buffer.alloc(8);
     bytes.writeBigInt64LE(BigInt(seconds));
-    // In place: the file is mapped.
+    // Overwrite in place, because the file is memory-mapped.
     writeFileSync(this.#offsetOf(host), bytes, { flag: 'r+' });
   }
 

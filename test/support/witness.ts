@@ -1,4 +1,4 @@
-/** A PostgreSQL server of its own that serves clusters as witness: nothing is installed there but a role. */
+/** A separate PostgreSQL server that acts as a witness. It needs only a role. */
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ export class Witness {
     return witness;
   }
 
-  /** No superuser: what the documents say is enough. */
+  /** Creates and starts the server. The role gets only the documented privileges, and is no superuser. */
   async begin(): Promise<void> {
     await this.server.initialise();
     await this.server.start();
@@ -37,14 +37,14 @@ export class Witness {
     return this.server.conninfo(witnessRole);
   }
 
-  /** Another server, newly made, under the same address. */
+  /** Replaces the server with a new one at the same address. */
   async replace(): Promise<void> {
     await this.server.stop();
     rmSync(this.server.dataDirectory, { recursive: true, force: true });
     await this.begin();
   }
 
-  /** What it keeps of each cluster. */
+  /** The state that the witness stores for each cluster. */
   kept(): Promise<readonly { readonly epoch: string; readonly version: string; readonly ballot: string }[]> {
     return this.server.query('select epoch, version, ballot from pgkeeper_witness.kept order by changed_at');
   }

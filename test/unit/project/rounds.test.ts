@@ -43,7 +43,7 @@ function runRound(bodies: readonly string[]): { status: number | null; out: stri
   }
 }
 
-const timeout = `test('slow', () => once(new Error('waited in vain until a row is acknowledged')));`;
+const timeout = `test('slow', () => once(new Error('timed out waiting until a row is acknowledged')));`;
 
 test('an ordinary failure is retried and reported, whatever its message', () => {
   const { status, out, runs } = runRound([timeout]);

@@ -32,7 +32,7 @@ test('tells what all logs say in the order in which it happened, and repetitions
     '03:04:07.000 n1 worker  [fenced] retired',
     '03:04:07.500 n10 server [2]  LOG:  again',
     '03:04:08.500 n10 server [3]  LOG:  again',
-    '(and 1 more lines like some of these)',
+    '(repeated lines omitted: 1)',
   ]);
 });
 
