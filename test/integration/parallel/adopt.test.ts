@@ -1,6 +1,6 @@
 /**
- * A replication that streams already, on Debian's layout, is taken over: no restart, no file of its configuration touched. Then its
- * master crashes, a node is brought back by hand and another one is added.
+ * Adopts a running replication cluster with Debian's layout, without a restart or a change to its
+ * configuration files. The master then crashes, one node is rejoined by hand, and another is added.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -23,15 +23,15 @@ import { skipLoudly } from '../../support/skip.js';
 const why = whyNoDebian(installation);
 const syncNames = 'ANY 1 (n1, n2, n3)';
 
-test("Debian's layout can be played here", (context) => {
+test("Debian's layout can be tested on this machine", (context) => {
   if (why !== null) skipLoudly(context, why);
 });
 
-describe('an existing replication on Debian', { concurrency: false, skip: why ?? false }, () => {
+describe('an existing replication cluster on Debian', { concurrency: false, skip: why ?? false }, () => {
   let cluster: TestCluster;
   let debian: DebianLayout;
   let writer: Writer;
-  let begun: string;
+  let initialFingerprint: string;
   const startTimes = () =>
     Promise.all(
       cluster.nodes.map(async ({ server }) => {
@@ -50,7 +50,7 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
     worker.start([...settings, ...commands]);
   };
 
-  /** What a DBA has before anybody thinks of failover: three servers, two of them stream. */
+  /** The starting point: a master and two streaming standbys, without pgkeeper. */
   before(async () => {
     cluster = new TestCluster({ installation, program, nodes: 3, syncNames });
     debian = new DebianLayout(cluster.folder, installation);
@@ -83,7 +83,7 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
       });
       await server.query('select pg_reload_conf()');
     }
-    begun = debian.fingerprint();
+    initialFingerprint = debian.fingerprint();
     writer = new Writer({ servers: cluster.nodes.map(({ server }) => server), number: 1, pauseMs: 10 });
     writer.start();
     await until('the client writes', () => writer.acknowledged.length > 10);
@@ -108,7 +108,7 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
       }
     });
 
-  step('it is taken over without a restart and without a change to its files', async () => {
+  step('the cluster is adopted without a restart or a change to its configuration files', async () => {
     const before = await startTimes();
     const { server: master } = cluster.node('n1');
     await master.query('create extension if not exists dblink');
@@ -119,16 +119,16 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
     for (const { name } of cluster.nodes) await cluster.register(name, master);
     await cluster.untilSettled('n1');
     assert.deepEqual(await startTimes(), before, 'no server was restarted');
-    assert.equal(debian.fingerprint(), begun, 'its configuration is as it was');
+    assert.equal(debian.fingerprint(), initialFingerprint, 'the configuration files are unchanged');
     await nothingLost(cluster.node('n1'));
   });
 
-  step('a server that would refuse the others as its standbys is found before it is needed', async () => {
+  step('check finds a standby whose pg_hba.conf would reject replication after its promotion', async () => {
     const { server } = cluster.node('n2');
     const rules = join(debian.configuration(server), 'pg_hba.conf');
     const before = readFileSync(rules, 'utf8');
     const found = (about = 'following') =>
-      until('check has tried it', async () => {
+      until('check reports on the topic', async () => {
         const { out } = await pgkeeper([
           'check',
           '--json',
@@ -147,52 +147,52 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
       (await found()).map(({ level }) => level),
       ['ok'],
     );
-    // As Debian's own file beside a master whose administrator has let in the standbys there only.
+    // A common mistake: the operator has allowed replication connections only on the master.
     await rewrite(`host replication replicator all reject\n${before}`);
     try {
-      const [refused] = await until('n2 refuses them', async () => {
+      const [refused] = await until('check reports that n2 rejects replication', async () => {
         const findings = await found();
         return findings.some(({ level }) => level === 'problem') ? findings : null;
       });
       assert.equal(refused?.node, 'n2');
       assert.match(refused?.text ?? '', /refuses n1, n3, .* as replicator/);
       assert.match(refused?.mend ?? '', /pg_hba\.conf of n2.*\nhost replication replicator 127\.0\.0\.1\/32/);
-      // And clients that would find another master without their line.
+      // check also reports a client rule that exists only on the master.
       const line = 'host app app 10.0.0.0 255.0.0.0 trust';
       const { server: master } = cluster.node('n1');
-      const theirs = join(debian.configuration(master), 'pg_hba.conf');
-      const usual = readFileSync(theirs, 'utf8');
-      writeFileSync(theirs, `${usual}\n${line}\n`);
+      const masterRules = join(debian.configuration(master), 'pg_hba.conf');
+      const usual = readFileSync(masterRules, 'utf8');
+      writeFileSync(masterRules, `${usual}\n${line}\n`);
       await master.query('select pg_reload_conf()');
       const lacking = await found('pg_hba.conf');
       assert.deepEqual(
         lacking.map(({ node, mend }) => [node, mend?.split('\n').at(-1)]),
         ['n2', 'n3'].map((name) => [name, line]),
       );
-      writeFileSync(theirs, usual);
+      writeFileSync(masterRules, usual);
       await master.query('select pg_reload_conf()');
     } finally {
       await rewrite(before);
     }
   });
 
-  step('its master crashes: another takes over, the old one comes back through pg_ctlcluster', async () => {
+  step('a crashed master is replaced, and is started as a standby through pg_ctlcluster', async () => {
     await untilAllVote(cluster, 'n1');
     const old = cluster.node('n1');
     const since = performance.now();
     old.server.kill();
-    const first = await until('another takes writes', () => writer.firstSince(since, 'n1'), 60_000);
+    const first = await until('another node accepts writes', () => writer.firstSince(since, 'n1'), 60_000);
     const next = cluster.node(first.server);
     await cluster.untilSettled(next.name);
     const [row] = await old.server.query<{ standby: boolean; file: string }>(
       `select pg_is_in_recovery() as standby, current_setting('config_file') as file`,
     );
     assert.deepEqual(row, { standby: true, file: join(debian.configuration(old.server), 'postgresql.conf') });
-    assert.equal(debian.fingerprint(), begun);
+    assert.equal(debian.fingerprint(), initialFingerprint);
     await nothingLost(next);
   });
 
-  step('a node is copied afresh by hand, and its configuration stays where it is', async () => {
+  step('rejoin --copy leaves the configuration outside the data directory', async () => {
     const master = await until('there is a master', () => cluster.master());
     const [node] = cluster.nodes.filter(({ name }) => name !== master.name);
     assert.ok(node !== undefined);
@@ -209,13 +209,13 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
     const result = await pgkeeper(['rejoin', ...own, ...commands, '--copy', '--json']);
     assert.equal(result.code, 0, result.err);
     assert.ok(!existsSync(join(server.dataDirectory, 'postgresql.conf')));
-    assert.equal(debian.fingerprint(), begun);
+    assert.equal(debian.fingerprint(), initialFingerprint);
     startWorker(node);
     await cluster.untilSettled(master.name);
     await nothingLost(master);
   });
 
-  step('a fourth node is made by clone into a cluster that Debian has prepared', async () => {
+  step('clone adds a fourth node in a cluster directory that Debian has prepared', async () => {
     const master = await until('there is a master', () => cluster.master());
     const node = await cluster.addServer('n4');
     const { server } = node;
@@ -236,7 +236,7 @@ describe('an existing replication on Debian', { concurrency: false, skip: why ??
     ]);
     assert.equal(result.code, 0, result.err);
     assert.equal((JSON.parse(result.out) as { voting: boolean }).voting, true);
-    assert.equal(debian.fingerprint(), now, 'the configuration that was prepared is as it was');
+    assert.equal(debian.fingerprint(), now, 'the prepared configuration is unchanged');
     startWorker(node);
     await cluster.untilSettled(master.name);
     await nothingLost(master);

@@ -68,7 +68,7 @@ describe('the WAL archive across failovers', { concurrency: false }, () => {
     );
   }
 
-  /** The master, with three segments that the archive has refused and that the standbys have received. */
+  /** Leaves the master with three segments that the standbys have received but that failed to archive. */
   async function masterWithBacklog(): Promise<{
     readonly old: TestNode;
     readonly pending: readonly string[];
@@ -110,7 +110,7 @@ describe('the WAL archive across failovers', { concurrency: false }, () => {
     assert.deepEqual(await backup.query(`select to_regclass('only_here') as found`), [{ found: null }]);
   }
 
-  step('the former master archives up to the fork, and no further; its log goes on in its file', async () => {
+  step('the former master archives WAL only up to the fork, and keeps logging to the same file', async () => {
     const { old, pending } = await masterWithBacklog();
     let forked = '';
     const next = await depose(three, old, async (client) => {
@@ -130,40 +130,46 @@ describe('the WAL archive across failovers', { concurrency: false }, () => {
   });
 
   if (everything)
-    step('a failover with a healthy archive raises no alarm, although the master stays away', async () => {
-      const old = await three.master();
-      await three.untilAllVote(old.name);
-      const done = await switchWal(old);
-      await until('it is archived', () => isArchived(done));
-      await delay(failoverTimeMs);
+    step(
+      'a failover with a healthy archive reports no gap, even if the former master stays down',
+      async () => {
+        const old = await three.master();
+        await three.untilAllVote(old.name);
+        const done = await switchWal(old);
+        await until('the segment is archived', () => isArchived(done));
+        await delay(failoverTimeMs);
+        const since = Date.now();
+        const next = await kill(old);
+        await delay(Math.max(10_000, 4 * failoverTimeMs) + 5000);
+        assert.deepEqual(
+          next.worker.decisions(since).filter(({ reason }) => reason === 'archive-gap'),
+          [],
+        );
+        old.worker.start();
+      },
+    );
+
+  step(
+    'the new master reports the unarchived segments, and the former master archives them later',
+    async () => {
+      const { old, pending } = await masterWithBacklog();
       const since = Date.now();
       const next = await kill(old);
-      await delay(Math.max(10_000, 4 * failoverTimeMs) + 5000);
-      assert.deepEqual(
-        next.worker.decisions(since).filter(({ reason }) => reason === 'archive-gap'),
-        [],
-      );
+      const gap = await next.worker.untilDecision('archive-gap', since, 90_000);
+      assert.equal(gap.fields['segments'], pending.join(', '));
+      assert.match(gap.msg, new RegExp(`former master ${old.name} .* take a new base backup`));
+      // The former master returns while the archive is still down.
       old.worker.start();
-    });
-
-  step('the new master names what a lost master left pending; that one archives it after all', async () => {
-    const { old, pending } = await masterWithBacklog();
-    const since = Date.now();
-    const next = await kill(old);
-    const gap = await next.worker.untilDecision('archive-gap', since, 90_000);
-    assert.equal(gap.fields['segments'], pending.join(', '));
-    assert.match(gap.msg, new RegExp(`former master ${old.name} .* take a new base backup`));
-    // It comes back while the archive is still down.
-    old.worker.start();
-    const own = await old.worker.untilDecision('archive-gap', since, 60_000);
-    assert.match(own.msg, /archive_command failed: .*3 of 3 are kept in/);
-    await three.cluster.untilSettled(next.name);
-    rmSync(down);
-    await old.worker.untilDecision('wal-archived', since, 90_000);
-    assert.deepEqual(pending.filter(isArchived), pending);
-    // The archiver of the new master would sleep for a minute after its failures.
-    await switchWal(next);
-  });
+      const own = await old.worker.untilDecision('archive-gap', since, 60_000);
+      assert.match(own.msg, /archive_command failed: .*3 of 3 are kept in/);
+      await three.cluster.untilSettled(next.name);
+      rmSync(down);
+      await old.worker.untilDecision('wal-archived', since, 90_000);
+      assert.deepEqual(pending.filter(isArchived), pending);
+      // Wake the new master's archiver, which would otherwise sleep for a minute after its failures.
+      await switchWal(next);
+    },
+  );
 
   step('point-in-time recovery crosses all these failovers', async () =>
     assertRecoverable(await three.master()),

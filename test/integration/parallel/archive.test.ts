@@ -1,4 +1,7 @@
-/** Servers that share a WAL archive, to which a master that was replaced adds the file in which the new timeline branches off (P40). */
+/**
+ * Servers share a WAL archive. A replaced master archives its own version of the segment in which the new
+ * timeline forks (P40).
+ */
 import assert from 'node:assert/strict';
 import { chmodSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,17 +35,24 @@ describe('a shared WAL archive', { concurrency: false }, () => {
 
   const step = stepsOn(() => five);
 
-  step('a standby that replays past the branch is brought back', async () => {
+  step('a standby that replays past the fork is rejoined', async () => {
     const [old, away] = [five.node('n1'), five.node('n5')];
     await five.untilAllVote(old.name);
     await away.worker.stop();
     await away.server.stop();
-    await until('n5 has left R', async () => !(await registryOf(five.node('n2'))).syncMembers.includes('n5'));
+    await until(
+      'n5 has left the synchronous set',
+      async () => !(await registryOf(five.node('n2'))).syncMembers.includes('n5'),
+    );
     const next = await depose(five, old, async (client) => {
       const { rows } = await client.query('select pg_walfile_name(pg_switch_wal()) as file');
-      await until('its last file is archived', () => existsSync(join(archive, rows[0].file)));
+      await until("the old master's last segment is archived", () => existsSync(join(archive, rows[0].file)));
     });
-    assert.equal((await registryOf(next)).syncNeeded, 1, 'the others took the branch, and count');
+    assert.equal(
+      (await registryOf(next)).syncNeeded,
+      1,
+      'the other standbys follow the new timeline and are synchronous',
+    );
 
     await away.server.start();
     const reached = async (condition: string) =>
@@ -50,9 +60,9 @@ describe('a shared WAL archive', { concurrency: false }, () => {
     const [{ at } = assert.fail()] = await next.server.query<{ at: string }>(
       'select pg_current_wal_lsn()::text as at',
     );
-    await until('n5 has replayed past the branch', () => reached(`pg_last_wal_replay_lsn() > '${at}'`));
+    await until('n5 has replayed past the fork', () => reached(`pg_last_wal_replay_lsn() > '${at}'`));
     await next.server.query('select pg_switch_wal()');
-    await until('n5 has flushed what it cannot replay', () =>
+    await until('n5 has flushed WAL that it cannot replay', () =>
       reached('pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()'),
     );
     assert.equal((await registryOf(away)).master, old.name);
@@ -60,7 +70,11 @@ describe('a shared WAL archive', { concurrency: false }, () => {
     const since = Date.now();
     away.worker.start();
     await away.worker.untilDecision('rejoined', since, 90_000);
-    await until('n5 is in R again', async () => (await registryOf(next)).syncMembers.includes('n5'), 90_000);
+    await until(
+      'n5 is in the synchronous set again',
+      async () => (await registryOf(next)).syncMembers.includes('n5'),
+      90_000,
+    );
     await five.writer.stop();
     await until('n5 has every row', () =>
       five.assertNothingLost(away).then(

@@ -1,4 +1,7 @@
-/** `pgkeeper clone` against real servers: what it makes, what it keeps, what it refuses before the first byte, what an interruption leaves. */
+/**
+ * `pgkeeper clone` on real servers: what it creates and keeps, what it refuses before copying, and what an
+ * interruption leaves behind.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,11 +57,11 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       const held = heldStart(two.cluster.folder);
       const clone = ['clone', '--from', master.conninfo('copier'), ...here('n3'), '--register', '--json'];
       const running = pgkeeper([...clone, '--bin-directory', held.binDirectory]);
-      await until('the copy is whole', () => held.isAsked());
-      // As after the hours of a big copy: its own WAL is gone, and so are sessions from before it.
+      await until('the copy is complete', () => held.isAsked());
+      // Simulate a copy that takes hours: checkpoints remove old WAL, and idle sessions time out.
       assert.equal((await slots()).length, 1);
       await removeOldWal(master);
-      await until('idle sessions are ended', async () => {
+      await until('the idle sessions have timed out', async () => {
         const left = await master.query(
           `select from pg_stat_activity where usename = 'copier' and application_name = 'pgkeeper'`,
         );
@@ -67,7 +70,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       held.goOn();
       const result = await running;
       assert.equal(result.code, 0, result.err);
-      await until('nothing is left of the slot', async () => (await slots()).length === 0);
+      await until('the slot of the copy is dropped', async () => (await slots()).length === 0);
       const report = JSON.parse(result.out) as Record<string, unknown>;
       assert.equal(report['voting'], true);
       assert.equal(report['registered'], true);
@@ -83,7 +86,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     },
   );
 
-  step('it takes part in a failover', async () => {
+  step('the cloned node takes part in a failover', async () => {
     const old = await two.master();
     await two.untilAllVote(old.name);
     const next = await two.crash(old);
@@ -91,50 +94,47 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     await two.assertNothingLost(next);
   });
 
-  step('it refuses a directory where a server runs, whatever is forced', async () => {
+  step('a directory with a running server is refused, even with --force', async () => {
     const master = (await two.master()).name;
     const result = await pgkeeper(['clone', '--from', from(master), ...here('n3'), '--force']);
     assert.equal(result.code, 4);
     assert.match(result.err, /a server runs in/);
   });
 
-  step(
-    'a node is made anew from a standby: its settings stay, the old data are kept until they are not wanted',
-    async () => {
-      const master = await two.master();
-      const [standby] = two.cluster.nodes.filter(({ name }) => name !== master.name && name !== 'n3');
-      const target = master.name === 'n3' ? two.node('n1') : two.node('n3');
-      const source = !hasBaseBackup || standby?.name === target.name ? master : (standby ?? master);
-      assert.equal(await target.worker.stop(), 0);
-      await target.server.stop();
-      const { dataDirectory } = target.server;
-      const clone = ['clone', '--from', from(source.name), '-D', dataDirectory, ...programs];
-      const unforced = await pgkeeper(clone);
-      assert.equal(unforced.code, 4);
-      assert.match(unforced.err, /is not empty/);
-      const more = ['--slot', 'for_clone', '--rate-limit', '20M', '--json'];
-      const forced = await pgkeeper([...clone, '--force', ...more]);
-      assert.equal(forced.code, 0, forced.err);
-      const { old, node } = JSON.parse(forced.out) as { old: string; node: string };
-      assert.equal(node, target.name, 'its name is in its own settings');
-      assert.ok(existsSync(join(old, 'PG_VERSION')), 'the old data are there');
-      assert.match(
-        readFileSync(join(dataDirectory, 'postgresql.auto.conf'), 'utf8'),
-        /primary_slot_name = 'for_clone'/,
-      );
-      await target.server.start();
-      target.worker.start();
-      await two.cluster.untilSettled(master.name);
-      const [slot] = await source.server.query<{ active: boolean }>(
-        `select active from pg_replication_slots where slot_name = 'for_clone'`,
-      );
-      assert.ok(slot !== undefined, 'the slot was made on the source');
-      rmSync(old, { recursive: true });
-      await two.assertNothingLost(master);
-    },
-  );
+  step('--force replaces a node with a copy of a standby, and keeps its settings and old data', async () => {
+    const master = await two.master();
+    const [standby] = two.cluster.nodes.filter(({ name }) => name !== master.name && name !== 'n3');
+    const target = master.name === 'n3' ? two.node('n1') : two.node('n3');
+    const source = !hasBaseBackup || standby?.name === target.name ? master : (standby ?? master);
+    assert.equal(await target.worker.stop(), 0);
+    await target.server.stop();
+    const { dataDirectory } = target.server;
+    const clone = ['clone', '--from', from(source.name), '-D', dataDirectory, ...programs];
+    const unforced = await pgkeeper(clone);
+    assert.equal(unforced.code, 4);
+    assert.match(unforced.err, /is not empty/);
+    const more = ['--slot', 'for_clone', '--rate-limit', '20M', '--json'];
+    const forced = await pgkeeper([...clone, '--force', ...more]);
+    assert.equal(forced.code, 0, forced.err);
+    const { old, node } = JSON.parse(forced.out) as { old: string; node: string };
+    assert.equal(node, target.name, 'the node name comes from the existing settings');
+    assert.ok(existsSync(join(old, 'PG_VERSION')), 'the old data directory is kept');
+    assert.match(
+      readFileSync(join(dataDirectory, 'postgresql.auto.conf'), 'utf8'),
+      /primary_slot_name = 'for_clone'/,
+    );
+    await target.server.start();
+    target.worker.start();
+    await two.cluster.untilSettled(master.name);
+    const [slot] = await source.server.query<{ active: boolean }>(
+      `select active from pg_replication_slots where slot_name = 'for_clone'`,
+    );
+    assert.ok(slot !== undefined, 'the slot was created on the source');
+    rmSync(old, { recursive: true });
+    await two.assertNothingLost(master);
+  });
 
-  step('--register does for a node that is registered already', async () => {
+  step('--register accepts a node that is already registered', async () => {
     const master = await two.master();
     const target = two.node(master.name === 'n3' ? 'n1' : 'n3');
     await two.untilAllVote(master.name);
@@ -151,43 +151,46 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     await two.assertNothingLost(master);
   });
 
-  step('interrupted half-way it leaves what was there; the next run says what it finds', async (context) => {
-    // The backup functions know no rate, and are done before anybody can interrupt them.
-    if (!hasBaseBackup) return skipLoudly(context, 'there is no pg_basebackup that could be slowed down');
-    const master = await two.master();
-    const folder = freshFolder(two.cluster.folder, 'half');
-    const data = join(folder, 'data');
-    const args = [
-      ...['clone', '--from', from(master.name), ...programs, '-D', data],
-      ...['--name', 'n9', '--rate-limit', '1M'],
-    ];
-    const copying = `${data}.pgkeeper-copy`;
-    const interrupted = start(args);
-    await until('it copies', () => existsSync(join(copying, 'base')));
-    interrupted.child.kill('SIGINT');
-    assert.equal(await interrupted.ended, 1);
-    assert.match(interrupted.out(), /interrupted/);
-    assert.deepEqual(readdirSync(folder), [], 'nothing is left');
-    const killed = start(args);
-    await until('it copies again', () => existsSync(join(copying, 'base')));
-    killed.child.kill('SIGKILL');
-    await killed.ended;
-    assert.ok(existsSync(copying), 'half a copy is left');
-    const again = await pgkeeper(args.slice(0, -2));
-    assert.equal(again.code, 0, again.err);
-    assert.match(again.err, /an earlier copy was interrupted/);
-    assert.deepEqual(readdirSync(folder), ['data']);
-    assert.equal(serverProcesses(data).length, 0);
-    const { primary_conninfo: follow } = Object.fromEntries(
-      readFileSync(join(data, 'postgresql.auto.conf'), 'utf8')
-        .split('\n')
-        .map((line) => line.split(' = ')),
-    ) as Record<string, string>;
-    assert.match(follow ?? '', /application_name=n9/);
-    rmSync(folder, { recursive: true });
-  });
+  step(
+    'an interrupted clone cleans up, and the next run reports what a killed clone left',
+    async (context) => {
+      // The backup functions have no rate limit, so the copy would finish before the interrupt.
+      if (!hasBaseBackup) return skipLoudly(context, 'there is no pg_basebackup that could be slowed down');
+      const master = await two.master();
+      const folder = freshFolder(two.cluster.folder, 'half');
+      const data = join(folder, 'data');
+      const args = [
+        ...['clone', '--from', from(master.name), ...programs, '-D', data],
+        ...['--name', 'n9', '--rate-limit', '1M'],
+      ];
+      const copying = `${data}.pgkeeper-copy`;
+      const interrupted = start(args);
+      await until('the copy has started', () => existsSync(join(copying, 'base')));
+      interrupted.child.kill('SIGINT');
+      assert.equal(await interrupted.ended, 1);
+      assert.match(interrupted.out(), /interrupted/);
+      assert.deepEqual(readdirSync(folder), [], 'nothing is left');
+      const killed = start(args);
+      await until('the second copy has started', () => existsSync(join(copying, 'base')));
+      killed.child.kill('SIGKILL');
+      await killed.ended;
+      assert.ok(existsSync(copying), 'a partial copy is left');
+      const again = await pgkeeper(args.slice(0, -2));
+      assert.equal(again.code, 0, again.err);
+      assert.match(again.err, /an earlier copy was interrupted/);
+      assert.deepEqual(readdirSync(folder), ['data']);
+      assert.equal(serverProcesses(data).length, 0);
+      const { primary_conninfo: follow } = Object.fromEntries(
+        readFileSync(join(data, 'postgresql.auto.conf'), 'utf8')
+          .split('\n')
+          .map((line) => line.split(' = ')),
+      ) as Record<string, string>;
+      assert.match(follow ?? '', /application_name=n9/);
+      rmSync(folder, { recursive: true });
+    },
+  );
 
-  step('what would break the copy or the standby is refused before the first byte', async () => {
+  step('problems that would break the copy or the standby are refused before copying', async () => {
     const master = await two.master();
     const folder = freshFolder(two.cluster.folder, 'refused');
     const data = join(folder, 'data');
@@ -204,16 +207,16 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     const name = (one: string) => ['--name', one];
     const cases: readonly [string, () => ReturnType<typeof clone>, number, RegExp][] = [
       ['no name', () => clone(from(master.name)), 2, /needs a name/],
-      ['nobody there', () => clone('host=127.0.0.1 port=1 user=x', ...name('n9')), 3, /cannot connect/],
-      ['own name', () => clone(from(master.name), ...name(master.name)), 4, /the source itself is/],
+      ['unreachable source', () => clone('host=127.0.0.1 port=1 user=x', ...name('n9')), 3, /cannot connect/],
+      ['name of the source', () => clone(from(master.name), ...name(master.name)), 4, /the source itself is/],
       [
-        'a namesake',
+        'duplicate node name',
         () => clone(from(master.name), ...name(master.name === 'n2' ? 'n1' : 'n2')),
         4,
         /streams as/,
       ],
       [
-        'less than the master has',
+        'a setting lower than on the master',
         () => clone(from(master.name), ...name('n9'), '--set', 'max_connections=5'),
         4,
         /max_connections is 5 here and \d+ there\s+Add --set max_connections=\d+/,
@@ -240,7 +243,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       ...['clone', '--from', from(master.name), '-D', dataDirectory, ...programs, '--name', master.name],
       ...['--rate-limit', 'fast', '--timeout', 'soon'],
     ]);
-    assert.equal(all.code, 2, 'the command line is to be mended too');
+    assert.equal(all.code, 2, 'usage errors decide the exit code');
     assert.match(all.err, /\d problems prevent this copy/);
     const every = [
       /the source itself is/,
@@ -256,7 +259,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     writeFileSync(hba, `host replication barred all reject\n${rules}`);
     await master.server.query('create role barred login replication');
     await master.server.query('select pg_reload_conf()');
-    const barred = await until('the rule counts', async () => {
+    const barred = await until('the pg_hba.conf rule is in effect', async () => {
       const result = await clone(master.server.conninfo('barred'), '--name', 'n9');
       return result.code === 4 ? result : null;
     });
@@ -274,11 +277,13 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     assert.equal(wrong.code, 4);
     assert.match(wrong.err, new RegExp(`holds PostgreSQL ${otherMajor}\\.1, and the source runs`));
     rmSync(wrongPrograms, { recursive: true });
-    assert.deepEqual(readdirSync(folder), [], 'nothing was made');
+    assert.deepEqual(readdirSync(folder), [], 'nothing was created');
     rmSync(folder, { recursive: true });
   });
 
-  test('as root a place that belongs to root is refused', { skip: process.getuid?.() !== 0 }, async () => {
+  test('run as root, clone refuses a directory that root owns', {
+    skip: process.getuid?.() !== 0,
+  }, async () => {
     const folder = freshFolder(two.cluster.folder, 'of-root');
     giveAway(folder, 0, 0);
     const result = await pgkeeper([
@@ -294,7 +299,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     assert.match(result.err, /belongs to root/);
   });
 
-  step('a copied standby is made a new node, too: it follows whoever is master then', async (context) => {
+  step('a clone of a standby follows the new master after a switchover during the copy', async (context) => {
     if (!hasBaseBackup) return skipLoudly(context, 'there is no pg_basebackup, which a standby needs');
     const master = await two.master();
     const [standby, next] = two.cluster.nodes.filter(({ name }) => name !== master.name);
@@ -306,10 +311,15 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     assert.equal(bySlot.code, 4, bySlot.err);
     assert.match(bySlot.err, /Copy the master, or leave out --slot/);
     const made = start([...clone, '--rate-limit', '4M']);
-    await until('it copies', () => existsSync(join(`${added.server.dataDirectory}.pgkeeper-copy`, 'base')));
+    await until('the copy has started', () =>
+      existsSync(join(`${added.server.dataDirectory}.pgkeeper-copy`, 'base')),
+    );
     const moved = start(['switchover', next.name, '-d', master.server.conninfo()]);
-    await until('the other one is master', async () => (await two.cluster.master())?.name === next.name);
-    assert.ok(!existsSync(added.server.dataDirectory), 'it still copies');
+    await until(
+      'the switchover target is master',
+      async () => (await two.cluster.master())?.name === next.name,
+    );
+    assert.ok(!existsSync(added.server.dataDirectory), 'the copy is still running');
     assert.equal(await moved.ended, 0, moved.out());
     assert.equal(await made.ended, 0, made.out());
     assert.match(made.out(), /the master has changed since the copy began/);
@@ -317,7 +327,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       `select from pg_stat_replication where application_name = $1 and state = 'streaming'`,
       [added.name],
     );
-    assert.equal(streaming.length, 1, 'it streams from the master');
+    assert.equal(streaming.length, 1, 'the new node streams from the master');
     added.worker.start();
     await two.cluster.untilSettled(next.name);
   });

@@ -1,4 +1,4 @@
-/** Workers that are started beside the wrong server, under a wrong name, or where they could not end their server. */
+/** Workers that are started for the wrong server, under a wrong name, or unable to kill their server. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -38,7 +38,7 @@ describe('a copy of a node', { concurrency: false }, () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test('has no worker while the node is there, whose own worker may be started again', async () => {
+  test("a worker for the copy is refused while the original runs, and the original's worker can restart", async () => {
     const outcome = await pgkeeper(['worker', '-D', copy.dataDirectory, '-d', copy.conninfo(keeperRole)]);
     failed(outcome, 4, /n2 is another server[\s\S]*pg_keeper\.node_name of its own/);
     const { worker } = cluster.node('n2');
@@ -48,7 +48,7 @@ describe('a copy of a node', { concurrency: false }, () => {
     await worker.untilDecision('standby-connected', since);
   });
 
-  test('may be its successor when the node is gone', async () => {
+  test('the copy can replace the original once that is stopped', async () => {
     const { worker, server } = cluster.node('n2');
     await worker.stop();
     await server.stop();
@@ -62,8 +62,8 @@ describe('a copy of a node', { concurrency: false }, () => {
   });
 });
 
-describe('beside a master no worker starts', { concurrency: false }, () => {
-  // Alone in its cluster: it goes on without a worker.
+describe('a worker refuses to start on a master', { concurrency: false }, () => {
+  // The master is the only node, so it keeps running without a worker.
   const cluster = new TestCluster({
     nodes: 1,
     installation,
@@ -80,28 +80,31 @@ describe('beside a master no worker starts', { concurrency: false }, () => {
     await cluster.remove();
   });
 
-  const placeOf = () => {
+  const serverOptions = () => {
     const { server } = cluster.node('n1');
     return ['-D', server.dataDirectory, '-d', server.conninfo(keeperRole)];
   };
 
   test('under a name that the cluster does not know', async () => {
-    const outcome = await pgkeeper(['worker', ...placeOf(), '--node-name', 'n9']);
+    const outcome = await pgkeeper(['worker', ...serverOptions(), '--node-name', 'n9']);
     failed(outcome, 4, /no node is called n9, .* whose master is n1[\s\S]*--node-name/);
   });
 
-  test('from where the processes of the server cannot be seen', {
-    skip: process.getuid?.() === 0 ? false : 'a PID namespace takes root',
+  test('in a PID namespace that hides the server processes', {
+    skip: process.getuid?.() === 0 ? false : 'creating a PID namespace needs root',
   }, async () => {
     const unshared = ['--pid', '--fork', '--kill-child', '--mount-proc', process.execPath, program];
-    const child = spawn('unshare', [...unshared, 'worker', ...placeOf()], { env: environment(), cwd: '/' });
-    let said = '';
+    const child = spawn('unshare', [...unshared, 'worker', ...serverOptions()], {
+      env: environment(),
+      cwd: '/',
+    });
+    let output = '';
     for (const stream of [child.stdout, child.stderr])
       stream.on('data', (chunk: Buffer) => {
-        said += chunk.toString();
+        output += chunk.toString();
       });
     const [code] = await once(child, 'close');
-    assert.equal(code, 4, said);
-    assert.match(said, /cannot be seen from here[\s\S]*namespace/);
+    assert.equal(code, 4, output);
+    assert.match(output, /cannot be seen from here[\s\S]*namespace/);
   });
 });

@@ -1,4 +1,4 @@
-/** A cluster that has changed its master again and again: many timelines behind it, and nodes that were master and standby by turns. */
+/** A cluster with many timelines, whose nodes have each been master and standby several times. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,8 +9,8 @@ import { FailoverCluster, registryOf } from '../../support/failover-cluster.js';
 
 const changes = 12;
 
-test('after twelve switchovers in a row a crashed master is replaced, and comes back, as after the first', async () => {
-  // A server votes once it is older than lease_ttl: with a short one the next switchover can be sooner.
+test('after twelve switchovers, a crashed master is still replaced and rejoined', async () => {
+  // A server votes only after it has run for lease_ttl. A short lease_ttl speeds up the switchovers.
   const three = await FailoverCluster.create({
     nodes: 3,
     syncNames: 'ANY 1 (n1, n2, n3)',
@@ -26,7 +26,7 @@ test('after twelve switchovers in a row a crashed master is replaced, and comes 
         const names = three.cluster.nodes.map(({ name }) => name);
         const target = names[(names.indexOf(master.name) + 1) % names.length] ?? '';
         const { code, err } = await pgkeeper(['switchover', target, '-d', master.server.conninfo()]);
-        // Refused while the server that was master before is too young to vote.
+        // The switchover is refused until the former master has run long enough to vote.
         if (code !== 0) throw new Error(err);
         await three.untilWriting();
         done += 1;
@@ -38,14 +38,14 @@ test('after twelve switchovers in a row a crashed master is replaced, and comes 
     const old = await three.master();
     assert.ok((await registryOf(old)).epoch >= epoch + changes);
     await three.untilAllVote(old.name);
-    const struck = performance.now();
+    const crashedAt = performance.now();
     old.worker.killNow();
     old.server.kill();
-    const next = await three.untilTakenOver(old, struck);
+    const next = await three.untilTakenOver(old, crashedAt);
     old.worker.start();
     await three.untilAllVote(next.name);
     await three.assertNothingLost(next);
-    three.assertNoOverlap(struck);
+    three.assertNoOverlap(crashedAt);
     const [row] = await next.server.query<{ timeline: string }>(
       'select left(pg_walfile_name(pg_current_wal_lsn()), 8) as timeline',
     );
@@ -53,7 +53,7 @@ test('after twelve switchovers in a row a crashed master is replaced, and comes 
     for (const { name, server } of three.cluster.nodes) {
       const history = readFileSync(join(server.dataDirectory, 'pg_wal', file), 'utf8');
       const lines = history.split('\n').filter((line) => line.trim() !== '');
-      assert.ok(lines.length > changes, `${name} has ${lines.length} timelines behind it`);
+      assert.ok(lines.length > changes, `${name} has ${lines.length} earlier timelines`);
     }
   } catch (error) {
     throw three.explain(error);

@@ -1,6 +1,6 @@
 /**
- * Nodes that were away for longer than their WAL was kept: nobody can send them what they lack, so their workers copy them afresh.
- * A node that only waits for the network, or for a right, is left as it is.
+ * Nodes that were down for longer than their WAL was kept. No server can send the missing WAL, so their
+ * workers make a fresh copy. A node that only waits for the network or a privilege is left alone.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
@@ -20,7 +20,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
         wal_keep_size: '0',
         min_wal_size: '32MB',
         max_wal_size: '32MB',
-        // Not less: a copy has a slot as well, and would lose it at its own checkpoint.
+        // Do not lower this: a copy also uses a slot, and would lose it at its own checkpoint.
         max_slot_wal_keep_size: '32MB',
       },
     });
@@ -32,7 +32,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
 
   const step = stepsOn(() => three);
 
-  /** The oldest segment there is, without its timeline. */
+  /** Returns the name of the oldest WAL segment, without its timeline. */
   async function oldestSegment({ server }: TestNode): Promise<string> {
     const [row] = await server.query<{ oldest: string }>(
       `select min(substr(name, 9)) as oldest from pg_ls_waldir() where name ~ '^[0-9A-F]{24}$'`,
@@ -40,7 +40,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     return row?.oldest ?? '';
   }
 
-  /** Until the server has removed everything up to where it writes now. */
+  /** Switches WAL until the master has removed the segment that it is writing now. */
   async function loseWal(master: TestNode): Promise<void> {
     const [here] = await master.server.query<{ segment: string }>(
       'select substr(pg_walfile_name(pg_current_wal_lsn()), 9) as segment',
@@ -60,7 +60,10 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await node.server.stop();
   }
 
-  /** Perhaps not at once: whether a rewind does shows when its server streams, or does not. */
+  /**
+   * The worker may try a rewind first. It learns whether that was enough only when the server tries to
+   * stream.
+   */
   async function comesBackAsCopy(node: TestNode, master: TestNode): Promise<void> {
     const wall = Date.now();
     node.worker.start();
@@ -76,7 +79,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await three.assertNothingLost(master);
   }
 
-  step('a standby that was away', async () => {
+  step('a standby that was down is copied again', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     const away = standbyOf(master);
@@ -86,7 +89,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await comesBackAsCopy(away, master);
   });
 
-  step('a master that was lost', async () => {
+  step('a crashed master is copied again', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
     const since = performance.now();
@@ -97,7 +100,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await comesBackAsCopy(old, next);
   });
 
-  step('a master that was lost, and has commits that nobody else has', async () => {
+  step('a crashed master with unreplicated commits is copied again', async () => {
     const { old, next } = await deposedMaster(three, async (client) => {
       await client.query('create table only_here as select generate_series(1, 20000)');
     });

@@ -1,6 +1,6 @@
 /**
- * What the workers did not do and must cope with: a server that somebody promoted by hand, a second failover while a node is on its
- * way back, a node that is removed while it is out of reach and comes back later.
+ * Changes that the workers did not make and must handle: a manual promotion, a second failover during a
+ * rejoin, and the return of a node that was removed while it was unreachable.
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -24,10 +24,10 @@ import { everything } from '../../support/part.js';
 import { assertNoneAcknowledged, assertNoneLost, assertSafe } from '../../support/safety.js';
 import { startKilled } from '../../support/start-killed.js';
 
-const counts = existsSync(join(installation.binDirectory, 'pg_waldump'));
+const hasWaldump = existsSync(join(installation.binDirectory, 'pg_waldump'));
 
 for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
-  describe(`behind the back of the workers, ${title}`, { concurrency: false }, () => {
+  describe(`changes made outside the workers, ${title}`, { concurrency: false }, () => {
     let three: FailoverCluster;
 
     before(async () => {
@@ -53,48 +53,55 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
       return { master, standby };
     }
 
-    async function masterPlaceKept(master: TestNode, epoch: number, since: number): Promise<void> {
+    async function assertMasterUnchanged(master: TestNode, epoch: number, since: number): Promise<void> {
       await three.untilAllVote(master.name);
       assert.equal((await three.master()).name, master.name);
-      assert.equal((await registryOf(master)).epoch, epoch, 'it was no reason for an election');
+      assert.equal((await registryOf(master)).epoch, epoch, 'no election took place');
       assertNoneAcknowledged(
         three.writer.acknowledged.filter(({ at, server }) => at >= since && server !== master.name),
       );
     }
 
-    /** With sync nothing; without it what only a killed master had, each commit of it set aside by its worker since `wall`. */
-    async function assertLossTold(master: TestNode, wall: number): Promise<void> {
+    /**
+     * With synchronous replication, no commit may be lost. Without it, a worker must have set every lost
+     * commit aside since `wall`.
+     */
+    async function assertLossReported(master: TestNode, wall: number): Promise<void> {
       const { lost } = await auditWrites([three.writer], master.server);
       const more = lost.filter((id) => !lostBefore.includes(id));
       lostBefore = lost;
       if (more.length === 0) return;
       if (syncNames !== '') assertNoneLost(more, master.name);
-      const told = three.cluster.nodes
+      const reported = three.cluster.nodes
         .flatMap(({ worker }) => worker.decisions(wall))
         .filter(({ reason }) => reason === 'wal-set-aside');
-      assertSafe(told.length > 0, `lost, and nobody told: ${more.join(' ')}`);
-      const commits = told.reduce((sum, { fields }) => sum + Number(fields['commits']), 0);
-      if (counts) assertSafe(more.length <= commits, `${commits} commits told, lost: ${more.join(' ')}`);
+      assertSafe(reported.length > 0, `lost and not reported: ${more.join(' ')}`);
+      const commits = reported.reduce((sum, { fields }) => sum + Number(fields['commits']), 0);
+      if (hasWaldump)
+        assertSafe(more.length <= commits, `${commits} commits reported, lost: ${more.join(' ')}`);
     }
 
-    // A worker is superuser before version 15, and loses none.
+    // Before PostgreSQL 15 the worker's role is a superuser, so it cannot lose a privilege.
     if (installation.major >= 15)
-      step('a right that the workers lose costs no master, and can be granted again', async () => {
-        const { master, standby } = await masterAndStandby();
-        const { epoch } = await registryOf(master);
-        const wall = Date.now();
-        const since = performance.now();
-        await master.server.query(`revoke usage on schema pgkeeper from ${keeperRole}`);
-        await standby.worker.untilDecision('removed', wall);
-        // Longer than any lease.
-        await delay(4000);
-        assert.ok(three.writer.firstSince(since + 3000), 'clients go on meanwhile');
-        await master.server.query(`grant usage on schema pgkeeper to ${keeperRole}`);
-        await masterPlaceKept(master, epoch, since);
-      });
+      step(
+        'revoking a privilege from the workers causes no failover, and it can be granted again',
+        async () => {
+          const { master, standby } = await masterAndStandby();
+          const { epoch } = await registryOf(master);
+          const wall = Date.now();
+          const since = performance.now();
+          await master.server.query(`revoke usage on schema pgkeeper from ${keeperRole}`);
+          await standby.worker.untilDecision('removed', wall);
+          // Longer than any lease.
+          await delay(4000);
+          assert.ok(three.writer.firstSince(since + 3000), 'clients keep writing');
+          await master.server.query(`grant usage on schema pgkeeper to ${keeperRole}`);
+          await assertMasterUnchanged(master, epoch, since);
+        },
+      );
 
     step(
-      'an exclusive lock on the registry, waited for or held for longer than T, costs no master',
+      'an exclusive lock on the registry, awaited or held for longer than T, causes no failover',
       async () => {
         const { master, standby } = await masterAndStandby();
         const { epoch } = await registryOf(master);
@@ -111,7 +118,7 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
         assert.match(waiting.err, /process \d+ waits for an exclusive lock/);
         await dump.end();
         await locked;
-        // Standbys learn of it with the next flush, and the client sees to that.
+        // The lock reaches the standbys with the next WAL flush, which the client's writes cause.
         await three.untilWriting();
         const [held, replayed] = await Promise.all([
           statusOn(master),
@@ -123,53 +130,53 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
         await three.untilWriting();
         await vacuum.query('commit');
         await vacuum.end();
-        await masterPlaceKept(master, epoch, since);
+        await assertMasterUnchanged(master, epoch, since);
       },
     );
 
-    step('a standby that somebody promotes is a standby of the master again, which goes on', async () => {
+    step('a manually promoted standby is rejoined, and the master keeps its role', async () => {
       const { master, standby } = await masterAndStandby();
       const { epoch } = await registryOf(master);
-      const misled = new Writer({ servers: [standby.server], number: 9, pauseMs: 5 });
+      const strayWriter = new Writer({ servers: [standby.server], number: 9, pauseMs: 5 });
       const wall = Date.now();
       const since = performance.now();
-      misled.start();
+      strayWriter.start();
       try {
-        // Without waiting for it: its worker may end the server, and this session with it, before the answer.
+        // Do not wait for the promotion: the worker may kill the server before the answer arrives.
         await standby.server.query('select pg_promote(false)');
         await standby.worker.untilDecision('rejoined', wall, 60_000);
-        await masterPlaceKept(master, epoch, since);
+        await assertMasterUnchanged(master, epoch, since);
       } finally {
-        await misled.stop();
+        await strayWriter.stop();
       }
       assert.ok(await isStandby(standby));
       if (syncNames !== '') {
-        assertNoneAcknowledged(misled.acknowledged);
-      } else if (misled.acknowledged.length > 0) {
-        // Nothing holds commits there: what it took before its worker ended it is kept, and told.
+        assertNoneAcknowledged(strayWriter.acknowledged);
+      } else if (strayWriter.acknowledged.length > 0) {
+        // No commit hold applies here. The worker sets aside and reports what the server accepted.
         const aside = standby.worker.decisions(wall).find(({ reason }) => reason === 'wal-set-aside');
         assertSafe(aside !== undefined, 'the commits of the promoted standby were not set aside');
-        if (counts) assert.ok(Number(aside.fields['commits']) >= misled.acknowledged.length);
+        if (hasWaldump) assert.ok(Number(aside.fields['commits']) >= strayWriter.acknowledged.length);
       }
       await three.assertNothingLost(master);
     });
 
-    step('the same while its worker is away', async () => {
+    step('a standby that is promoted while its worker is down is rejoined too', async () => {
       const { master, standby } = await masterAndStandby();
       const { epoch } = await registryOf(master);
       await standby.worker.kill();
       const since = performance.now();
       const wall = Date.now();
       await standby.server.query('select pg_promote(true)');
-      await until('it takes writes', async () => !(await isStandby(standby)));
+      await until('the standby is promoted', async () => !(await isStandby(standby)));
       standby.worker.start();
       await standby.worker.untilDecision('rejoined', wall, 60_000);
-      await masterPlaceKept(master, epoch, since);
+      await assertMasterUnchanged(master, epoch, since);
       assert.ok(await isStandby(standby));
       await three.assertNothingLost(master);
     });
 
-    step('a master that dies while the old one is on its way back to it', async () => {
+    step('the cluster recovers when the new master crashes during the rejoin of the old one', async () => {
       const { master: first } = await masterAndStandby();
       await three.untilFollowedAtOnce(first);
       const wall = Date.now();
@@ -181,39 +188,39 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
       await three.untilWriting();
       const third = await three.master();
       await three.untilAllVote(third.name);
-      await assertLossTold(third, wall);
+      await assertLossReported(third, wall);
       for (const node of three.cluster.nodes)
         if (node.name !== third.name) assert.ok(await isStandby(node), node.name);
     });
 
-    step('a node that is removed while nobody reaches it stays out when it comes back', async () => {
+    step('a node that is removed while unreachable stays out of the cluster when it returns', async () => {
       const { master, standby } = await masterAndStandby();
       await standby.worker.kill();
       standby.server.kill();
       await three.untilWriting();
       const removed = await pgkeeper(['del-node', standby.name, '-d', master.server.conninfo()]);
       assert.equal(removed.code, 0, removed.err);
-      const row = await until('it is no voter any more', async () => {
+      const row = await until('the node is no longer a voter', async () => {
         const [found] = await master.server.query<{ voters: number; members: readonly string[] }>(
           'select jsonb_array_length(voters) as voters, sync_members as members from pgkeeper.cluster_state',
         );
         return found?.voters === 2 ? found : null;
       });
-      assert.ok(!row.members.includes(standby.name), 'nor is it waited for');
+      assert.ok(!row.members.includes(standby.name), 'the node has left the synchronous set');
       const { epoch } = await registryOf(master);
       const since = performance.now();
       await startKilled(standby.server);
       const wall = Date.now();
       standby.worker.start();
-      const told = await until('its worker says why it does nothing', () =>
+      const reported = await until('the worker logs why it is idle', () =>
         standby.worker
           .decisions(wall)
           .find(({ reason }) => reason === 'removed' || reason === 'not-registered'),
       );
-      assert.match(told.msg, /regist/);
-      assert.ok(await isStandby(standby), 'its server runs on');
-      // It may have streamed by a slot that went with the node; then its worker gives that name up first.
-      await until('it streams', () => isStreaming(standby));
+      assert.match(reported.msg, /regist/);
+      assert.ok(await isStandby(standby), 'the server keeps running');
+      // The node's slot may have been dropped with the node. The worker then first clears primary_slot_name.
+      await until('the node streams', () => isStreaming(standby));
       await three.untilWriting();
       const added = await pgkeeper([
         'add-node',
@@ -223,8 +230,8 @@ for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
         master.server.conninfo(),
       ]);
       assert.equal(added.code, 0, added.err);
-      await masterPlaceKept(master, epoch, since);
-      await assertLossTold(master, Date.now());
+      await assertMasterUnchanged(master, epoch, since);
+      await assertLossReported(master, Date.now());
     });
   });
 }

@@ -1,4 +1,6 @@
-/** A switchover under clients that come through PgBouncer: they see a wait and no error, and no failure leaves them paused. */
+/**
+ * Switchover with clients behind PgBouncer. They wait but see no error, and no failure leaves them paused.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';
@@ -13,7 +15,7 @@ import { skipLoudly } from '../../support/skip.js';
 
 const writerCount = 4;
 
-describe('a switchover under clients of PgBouncer', { concurrency: false }, () => {
+describe('a switchover with clients behind PgBouncer', { concurrency: false }, () => {
   if (!hasPgBouncer()) {
     test('pgbouncer', (context) => skipLoudly(context, 'pgbouncer is not installed'));
     return;
@@ -55,7 +57,7 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     return { old, target };
   }
 
-  async function ask(node: TestNode, target: TestNode): Promise<number> {
+  async function requestSwitchover(node: TestNode, target: TestNode): Promise<number> {
     const [row] = await node.server.query<{ id: string }>('select pgkeeper.switchover($1) as id', [
       target.name,
     ]);
@@ -70,15 +72,15 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     );
   }
 
-  async function assertNoneHurt(node: TestNode): Promise<void> {
-    // Taken out, so that the steps after this one are judged by their own.
+  async function assertNoLossOrError(node: TestNode): Promise<void> {
+    // Remove the errors, so that they do not fail later steps too.
     const seen = writers.flatMap(({ errors }) => errors.splice(0));
-    // They go on writing: what is acknowledged from now on may be missing in the answer.
-    const sure = writers.flatMap(({ acknowledged }) => acknowledged);
+    // Collect the IDs first. The clients keep writing, so the query may miss later commits.
+    const acknowledgedIds = writers.flatMap(({ acknowledged }) => acknowledged);
     const rows = await node.server.query<{ id: string }>(`select id from ${writesTable}`);
     const found = new Set(rows.map(({ id }) => Number(id)));
     assertNoneLost(
-      sure.filter((id) => !found.has(id)),
+      acknowledgedIds.filter((id) => !found.has(id)),
       node.name,
     );
     assert.deepEqual(seen, [], `no client saw an error: ${seen.join('; ')}\n${bouncer.lastLog()}`);
@@ -89,11 +91,11 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     return rows.map(({ code }) => code);
   }
 
-  step('clients wait for it, see no error, and then write to the new master', async () => {
+  step('clients wait during the switchover, see no error, and then write to the new master', async () => {
     const { old, target } = await ready();
-    const rehearsal = await pgkeeper(['switchover', target.name, '--dry-run', '-d', old.server.conninfo()]);
-    assert.match(rehearsal.out, /ok {2} PgBouncer 127\.0\.0\.1:\d+ answers and accepts admin commands/);
-    assert.equal(rehearsal.code, 0, rehearsal.out + rehearsal.err);
+    const dryRun = await pgkeeper(['switchover', target.name, '--dry-run', '-d', old.server.conninfo()]);
+    assert.match(dryRun.out, /ok {2} PgBouncer 127\.0\.0\.1:\d+ answers and accepts admin commands/);
+    assert.equal(dryRun.code, 0, dryRun.out + dryRun.err);
     const before = writers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0);
     for (const writer of writers) writer.longestMs = 0;
     const asked = await pgkeeper(['switchover', target.name, '-d', old.server.conninfo()]);
@@ -101,8 +103,8 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     await untilAllWrite();
     assert.equal((await three.master()).name, target.name);
     await three.cluster.untilSettled(target.name);
-    await assertNoneHurt(target);
-    await until('the events tell it', async () => {
+    await assertNoLossOrError(target);
+    await until('the events record the pause and the resume', async () => {
       const codes = await codesOf(target);
       return codes.includes('pools-paused') && codes.includes('pools-resumed');
     });
@@ -113,44 +115,41 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     );
   });
 
+  step('an open transaction makes the switchover fail, nothing changes, and clients continue', async () => {
+    const { old, target } = await ready();
+    const open = await bouncer.connect();
+    await open.query('begin');
+    await open.query('select 1');
+    const asked = await pgkeeper(['switchover', target.name, '-d', old.server.conninfo()]);
+    assert.notEqual(asked.code, 0);
+    assert.match(asked.err, /PgBouncer 127\.0\.0\.1:\d+: PAUSE was not done after 2000 ms.*transaction open/);
+    await untilAllWrite();
+    assert.equal((await three.master()).name, old.name);
+    await open.query('commit');
+    await open.end();
+    assert.equal(await bouncer.isPaused(), false);
+    await assertNoLossOrError(old);
+  });
+
   step(
-    'a transaction that never ends: the switchover fails, nothing has changed, clients go on',
+    'a PgBouncer that the operator paused stays paused, and the switchover fails with that reason',
     async () => {
       const { old, target } = await ready();
-      const open = await bouncer.connect();
-      await open.query('begin');
-      await open.query('select 1');
-      const asked = await pgkeeper(['switchover', target.name, '-d', old.server.conninfo()]);
-      assert.notEqual(asked.code, 0);
-      assert.match(
-        asked.err,
-        /PgBouncer 127\.0\.0\.1:\d+: PAUSE was not done after 2000 ms.*transaction open/,
-      );
+      await bouncer.command('PAUSE');
+      const request = await untilFinished(old, await requestSwitchover(old, target));
+      assert.equal(request.state, 'failed');
+      assert.match(request.reason, /is paused already; RESUME it first/);
+      assert.equal(await bouncer.isPaused(), true);
+      await bouncer.command('RESUME');
       await untilAllWrite();
-      assert.equal((await three.master()).name, old.name);
-      await open.query('commit');
-      await open.end();
-      assert.equal(await bouncer.isPaused(), false);
-      await assertNoneHurt(old);
+      await assertNoLossOrError(old);
     },
   );
 
-  step("an operator's pause is left alone, and the switchover says so", async () => {
-    const { old, target } = await ready();
-    await bouncer.command('PAUSE');
-    const request = await untilFinished(old, await ask(old, target));
-    assert.equal(request.state, 'failed');
-    assert.match(request.reason, /is paused already; RESUME it first/);
-    assert.equal(await bouncer.isPaused(), true);
-    await bouncer.command('RESUME');
-    await untilAllWrite();
-    await assertNoneHurt(old);
-  });
-
-  step('a target that is lost on the way: the old master goes on, and so do its clients', async () => {
+  step('if the target hangs during the switchover, the old master and its clients continue', async () => {
     const { old, target } = await ready();
     const wall = Date.now();
-    const id = await ask(old, target);
+    const id = await requestSwitchover(old, target);
     await old.worker.untilDecision('handing-over', wall);
     target.worker.freeze();
     target.server.freeze();
@@ -161,15 +160,15 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     target.server.thaw();
     target.worker.thaw();
     await three.cluster.untilSettled(old.name);
-    await assertNoneHurt(old);
+    await assertNoLossOrError(old);
   });
 
-  step('a worker that is killed after its PAUSE: the next one resumes', async () => {
+  step('if the worker is killed after PAUSE, the restarted worker resumes PgBouncer', async () => {
     const { old, target } = await ready();
     const wall = Date.now();
-    const id = await ask(old, target);
+    const id = await requestSwitchover(old, target);
     await old.worker.untilDecision('switchover-started', wall);
-    // It cannot show that it has the row: that leaves time.
+    // A hung target cannot confirm the cluster state, which leaves time to kill the worker.
     target.server.freeze();
     await old.worker.untilDecision('pools-paused', wall);
     await old.worker.kill();
@@ -181,10 +180,10 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     assert.match(request.reason, /its worker was restarted/);
     await untilAllWrite();
     await three.cluster.untilSettled(old.name);
-    await assertNoneHurt(old);
+    await assertNoLossOrError(old);
   });
 
-  step('check and a rehearsal name a PgBouncer that does not answer, or does not obey', async () => {
+  step('check and --dry-run report a PgBouncer that is unreachable or rejects admin commands', async () => {
     const { old, target } = await ready();
     const wrong = (console: string) => ({ PGKEEPER_PGBOUNCER: console });
     const { port } = bouncer;
@@ -194,20 +193,20 @@ describe('a switchover under clients of PgBouncer', { concurrency: false }, () =
     assert.match(check.out, /WARNING PgBouncer 127\.0\.0\.1:\d+: the user is not among its admin_users/);
     assert.match(check.out, /WARNING PgBouncer 127\.0\.0\.1:1: .*ECONNREFUSED/);
     assert.doesNotMatch(check.out, /geheim/);
-    const rehearsal = await pgkeeper(['switchover', target.name, '--dry-run', ...own], wrong(looker));
-    assert.match(rehearsal.out, /NOT .*not among its admin_users[\s\S]*would be refused/);
-    assert.equal(rehearsal.code, 4);
+    const dryRun = await pgkeeper(['switchover', target.name, '--dry-run', ...own], wrong(looker));
+    assert.match(dryRun.out, /NOT .*not among its admin_users[\s\S]*would be refused/);
+    assert.equal(dryRun.code, 4);
   });
 
-  step('a crash pauses nobody, and the pool follows by after_command', async () => {
+  step('a failover pauses no clients, and after_command re-points the pool', async () => {
     const { old } = await ready();
     const wall = Date.now();
     const next = await three.crash(old);
     await untilAllWrite();
     assert.equal(await bouncer.isPaused(), false);
-    const told = three.cluster.nodes.flatMap(({ worker }) => worker.decisions(wall));
+    const decisions = three.cluster.nodes.flatMap(({ worker }) => worker.decisions(wall));
     assert.deepEqual(
-      told.filter(({ reason }) => reason.startsWith('pools-')),
+      decisions.filter(({ reason }) => reason.startsWith('pools-')),
       [],
     );
     await three.cluster.untilSettled(next.name);

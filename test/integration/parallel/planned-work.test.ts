@@ -1,4 +1,7 @@
-/** Pause, maintenance, priority and the commands for them on real servers: what they change, what they refuse, that a paused cluster promotes nobody. */
+/**
+ * The pause, maintenance and priority commands on real servers: what they change and what they refuse. A
+ * paused cluster must promote no node.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -28,7 +31,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
   const run = (node: TestNode, ...args: string[]) => pgkeeper([...args, '-d', node.server.conninfo()]);
   const standbysOf = (master: TestNode) => three.cluster.nodes.filter(({ name }) => name !== master.name);
 
-  step('wrong input is refused with the way out, and nothing is stored', async () => {
+  step('invalid input is refused with a hint, and nothing is stored', async () => {
     const master = await three.master();
     const before = await versionOf(master);
     const [standby] = standbysOf(master);
@@ -69,16 +72,16 @@ describe('planned work on three servers', { concurrency: false }, () => {
       const [target] = standbysOf(master);
       assert.ok(target !== undefined);
       const before = await versionOf(master);
-      const rehearsal = await run(master, 'switchover', target.name, '--dry-run');
-      assert.equal(rehearsal.code, 0, rehearsal.out + rehearsal.err);
-      assert.match(rehearsal.out, new RegExp(`would hand over to ${target.name}`));
-      assert.doesNotMatch(rehearsal.out, /^NOT/m);
+      const dryRun = await run(master, 'switchover', target.name, '--dry-run');
+      assert.equal(dryRun.code, 0, dryRun.out + dryRun.err);
+      assert.match(dryRun.out, new RegExp(`would hand over to ${target.name}`));
+      assert.doesNotMatch(dryRun.out, /^NOT/m);
       assert.equal(await versionOf(master), before);
       const done = await run(master, 'switchover', target.name, '--json');
       assert.equal(done.code, 0, done.err);
-      const told = JSON.parse(done.out);
-      assert.equal(told.state, 'done');
-      assert.deepEqual(told.former_master, { name: master.name, back: true });
+      const report = JSON.parse(done.out);
+      assert.equal(report.state, 'done');
+      assert.deepEqual(report.former_master, { name: master.name, back: true });
       assert.match(done.err, new RegExp(`${master.name} is back as a standby after`));
       const next = await run(master, 'status');
       assert.equal(next.code, 0, `the next command on the former master: ${next.err}`);
@@ -88,75 +91,81 @@ describe('planned work on three servers', { concurrency: false }, () => {
     },
   );
 
-  step('who interrupts a switchover is told that it goes on, and so it does', async () => {
-    const master = await three.master();
-    await three.untilAllVote(master.name);
-    const [target] = standbysOf(master);
-    assert.ok(target !== undefined);
-    master.worker.freeze();
-    const asked = start(['switchover', target.name, '-d', master.server.conninfo()]);
-    const id = await until('it is asked for', () => /^request (\d+): /m.exec(asked.out())?.[1]);
-    asked.child.kill('SIGINT');
-    assert.equal(await asked.ended, null, 'ended by the signal');
-    master.worker.thaw();
-    assert.match(
-      asked.out(),
-      new RegExp(`^request ${id} keeps running; SELECT \\* FROM pgkeeper.requests`, 'm'),
-    );
-    await three.cluster.untilSettled(target.name);
-    await three.assertNothingLost(target);
-  });
-
-  step('a node in maintenance is no candidate and no next master; the last candidate is kept', async () => {
-    const master = await three.master();
-    await three.untilAllVote(master.name);
-    const [one, other] = standbysOf(master);
-    assert.ok(one !== undefined && other !== undefined);
-    const begun = await run(master, 'maintenance', one.name, 'on');
-    assert.equal(begun.code, 0);
-    assert.doesNotMatch(begun.err, /warning/, 'every vote is held');
-    const last = await run(master, 'maintenance', other.name, 'on');
-    assert.equal(last.code, 4);
-    assert.match(
-      last.err,
-      /the last node that could replace the master[\s\S]*End the maintenance of another[\s\S]* on --accept-no-candidate/,
-    );
-    const never = await run(master, 'priority', other.name, '0');
-    assert.equal(never.code, 0);
-    assert.match(never.err, /warning: nobody could replace the master now/);
-    const again = await run(master, 'priority', other.name, 'default');
-    assert.doesNotMatch(again.err, /warning/);
-    await until('the next master is the other one', async () => {
-      const [row] = await master.server.query<{ name: string }>(
-        'select name from pgkeeper.node_info where is_nextmaster',
+  step(
+    'an interrupted switchover command says that the request keeps running, and the request completes',
+    async () => {
+      const master = await three.master();
+      await three.untilAllVote(master.name);
+      const [target] = standbysOf(master);
+      assert.ok(target !== undefined);
+      master.worker.freeze();
+      const asked = start(['switchover', target.name, '-d', master.server.conninfo()]);
+      const id = await until('the request is submitted', () => /^request (\d+): /m.exec(asked.out())?.[1]);
+      asked.child.kill('SIGINT');
+      assert.equal(await asked.ended, null, 'ended by the signal');
+      master.worker.thaw();
+      assert.match(
+        asked.out(),
+        new RegExp(`^request ${id} keeps running; SELECT \\* FROM pgkeeper.requests`, 'm'),
       );
-      return row?.name === other.name;
-    });
-    const refused = await run(master, 'switchover', one.name);
-    assert.equal(refused.code, 4, refused.out + refused.err);
-    assert.match(refused.err, /is in maintenance/);
-    const wall = Date.now();
-    await one.server.stop();
-    await one.worker.untilDecision('server-lost', wall);
-    await one.server.start();
-    await until('it says so, and votes again', async () => {
-      const { out } = await run(master, 'status', '--json');
-      const shown = JSON.parse(out) as {
-        quorum: { held: number };
-        nodes: readonly { name: string; state: string }[];
-      };
-      const { state } = shown.nodes.find(({ name }) => name === one.name) ?? {};
-      return state === 'maintenance' && shown.quorum.held === 3;
-    });
-    const next = await three.crash(master);
-    assert.equal(next.name, other.name, 'not the one in maintenance');
-    assert.equal((await run(next, 'maintenance', one.name, 'off')).code, 0);
-    await three.cluster.untilSettled(next.name);
-    await three.assertNothingLost(next);
-  });
+      await three.cluster.untilSettled(target.name);
+      await three.assertNothingLost(target);
+    },
+  );
 
   step(
-    'a paused cluster promotes nobody; a named switchover works; resume on a standby lets it go on',
+    'a node in maintenance is never promoted, and maintenance of the last candidate is refused',
+    async () => {
+      const master = await three.master();
+      await three.untilAllVote(master.name);
+      const [one, other] = standbysOf(master);
+      assert.ok(one !== undefined && other !== undefined);
+      const begun = await run(master, 'maintenance', one.name, 'on');
+      assert.equal(begun.code, 0);
+      assert.doesNotMatch(begun.err, /warning/, 'every vote is held');
+      const last = await run(master, 'maintenance', other.name, 'on');
+      assert.equal(last.code, 4);
+      assert.match(
+        last.err,
+        /the last node that could replace the master[\s\S]*End the maintenance of another[\s\S]* on --accept-no-candidate/,
+      );
+      const never = await run(master, 'priority', other.name, '0');
+      assert.equal(never.code, 0);
+      assert.match(never.err, /warning: nobody could replace the master now/);
+      const again = await run(master, 'priority', other.name, 'default');
+      assert.doesNotMatch(again.err, /warning/);
+      await until('the other standby is the next master', async () => {
+        const [row] = await master.server.query<{ name: string }>(
+          'select name from pgkeeper.node_info where is_nextmaster',
+        );
+        return row?.name === other.name;
+      });
+      const refused = await run(master, 'switchover', one.name);
+      assert.equal(refused.code, 4, refused.out + refused.err);
+      assert.match(refused.err, /is in maintenance/);
+      const wall = Date.now();
+      await one.server.stop();
+      await one.worker.untilDecision('server-lost', wall);
+      await one.server.start();
+      await until('status shows the maintenance, and the node votes again', async () => {
+        const { out } = await run(master, 'status', '--json');
+        const shown = JSON.parse(out) as {
+          quorum: { held: number };
+          nodes: readonly { name: string; state: string }[];
+        };
+        const { state } = shown.nodes.find(({ name }) => name === one.name) ?? {};
+        return state === 'maintenance' && shown.quorum.held === 3;
+      });
+      const next = await three.crash(master);
+      assert.equal(next.name, other.name, 'the node in maintenance was not promoted');
+      assert.equal((await run(next, 'maintenance', one.name, 'off')).code, 0);
+      await three.cluster.untilSettled(next.name);
+      await three.assertNothingLost(next);
+    },
+  );
+
+  step(
+    'a paused cluster allows only a named switchover, and resume on a standby allows the failover',
     async () => {
       const master = await three.master();
       await three.untilAllVote(master.name);
@@ -167,24 +176,28 @@ describe('planned work on three servers', { concurrency: false }, () => {
       const status = await run(master, 'status');
       assert.match(status.out, /the cluster is paused/);
       assert.equal((await run(master, 'check')).code, 1);
-      assert.equal((await run(master, 'switchover')).code, 4, 'nobody is chosen in a pause');
+      assert.equal(
+        (await run(master, 'switchover')).code,
+        4,
+        'no target is chosen automatically during a pause',
+      );
       assert.equal((await run(master, 'switchover', target.name)).code, 0);
       await three.cluster.untilSettled(target.name);
       await three.untilAllVote(target.name);
-      const [witness, barred] = standbysOf(target);
-      assert.ok(witness !== undefined && barred !== undefined);
+      const [candidate, barred] = standbysOf(target);
+      assert.ok(candidate !== undefined && barred !== undefined);
       assert.equal((await run(target, 'priority', barred.name, '0')).code, 0);
       const epoch = (await registryOf(target)).epoch;
       const since = performance.now();
       target.worker.freeze();
       target.server.freeze();
       await delay(2 * failoverTimeMs);
-      assert.equal(three.writer.firstSince(since, target.name), null, 'nobody else took writes');
-      assert.equal((await registryOf(witness)).epoch, epoch);
-      const inVain = await run(barred, 'resume');
-      assert.equal(inVain.code, 4);
-      assert.match(inVain.err, /has priority 0, so it cannot take the place of the master/);
-      const resumed = await run(witness, 'resume');
+      assert.equal(three.writer.firstSince(since, target.name), null, 'no other node accepted writes');
+      assert.equal((await registryOf(candidate)).epoch, epoch);
+      const refusedResume = await run(barred, 'resume');
+      assert.equal(refusedResume.code, 4);
+      assert.match(refusedResume.err, /has priority 0, so it cannot take the place of the master/);
+      const resumed = await run(candidate, 'resume');
       assert.equal(resumed.code, 0, resumed.err);
       const next = await three.untilTakenOver(target, since);
       target.server.thaw();
@@ -196,7 +209,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
     },
   );
 
-  step('a paused master that loses its lease goes on; after resume the normal rules are back', async () => {
+  step('a paused master keeps running without its lease, and resume restores the normal rules', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     const before = await registryOf(master);
@@ -209,7 +222,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
     await master.worker.untilDecision('lease-lapsed-paused', wall);
     await delay(2 * failoverTimeMs);
     const [role] = await master.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
-    assert.equal(role?.standby, false, 'it was not fenced');
+    assert.equal(role?.standby, false, 'the master was not fenced');
     for (const standby of standbysOf(master)) {
       standby.server.thaw();
       standby.worker.thaw();
@@ -223,7 +236,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
     await three.assertNothingLost(master);
   });
 
-  step('an operator who names a new master in a pause ends the pause with it', async () => {
+  step('a manual failover during a pause ends the pause', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     assert.equal((await run(master, 'pause')).code, 0);

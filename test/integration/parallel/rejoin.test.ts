@@ -1,6 +1,6 @@
 /**
- * Coming back as a standby: by hand with `pgkeeper rejoin`, by the worker, from data that were half rewound or half copied, from a
- * source that falls silent. What only the old master had is kept aside each time, and counted.
+ * Rejoining as a standby: with `pgkeeper rejoin`, by the worker, from half-rewound or half-copied data, and
+ * from a source that stops answering. Commits that only the old master had are set aside and counted.
  */
 import assert from 'node:assert/strict';
 import {
@@ -32,23 +32,23 @@ interface Report {
   readonly lost: { readonly folder: string; readonly commits: number | null } | null;
 }
 
-describe('coming back', { concurrency: false }, () => {
-  let two: FailoverCluster;
+describe('rejoining as a standby', { concurrency: false }, () => {
+  let three: FailoverCluster;
 
   before(async () => {
-    two = await FailoverCluster.create({ nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' });
+    three = await FailoverCluster.create({ nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' });
   });
 
   after(async () => {
-    await two.remove();
+    await three.remove();
   });
 
-  const step = stepsOn(() => two);
-  const keptBy = (node: TestNode) => join(node.server.folder, 'pgkeeper_lost_wal');
+  const step = stepsOn(() => three);
+  const lostWalFolder = (node: TestNode) => join(node.server.folder, 'pgkeeper_lost_wal');
 
-  /** An old master, stopped, with `rows` commits that nobody else has. */
+  /** Returns a stopped former master with `rows` unreplicated commits. */
   const deposed = (rows: number) =>
-    deposedMaster(two, async (client) => {
+    deposedMaster(three, async (client) => {
       await client.query('create table only_here (g int)');
       const insert = 'insert into only_here select generate_series(1, 500)';
       for (let i = 0; i < rows; i++) await client.query(insert);
@@ -56,8 +56,8 @@ describe('coming back', { concurrency: false }, () => {
 
   async function backInCluster(node: TestNode, masterName: string): Promise<void> {
     if (!node.worker.isRunning()) node.worker.start();
-    await two.cluster.untilSettled(masterName);
-    await two.assertNothingLost(two.node(masterName));
+    await three.cluster.untilSettled(masterName);
+    await three.assertNothingLost(three.node(masterName));
   }
 
   const rejoin = (node: TestNode, ...more: readonly string[]) => {
@@ -66,9 +66,9 @@ describe('coming back', { concurrency: false }, () => {
     return pgkeeper(['rejoin', ...own, '--bin-directory', installation.binDirectory, '--json', ...more]);
   };
 
-  /** PostgreSQL's programs, some of them replaced by scripts. */
+  /** Creates a directory of PostgreSQL's programs in which some are replaced by scripts. */
   function programsWith(name: string, scripts: Readonly<Record<string, string>>): string {
-    const programs = join(two.cluster.folder, name);
+    const programs = join(three.cluster.folder, name);
     mkdirSync(programs);
     for (const program of new Set([...readdirSync(installation.binDirectory), ...Object.keys(scripts)])) {
       const script = scripts[program];
@@ -79,24 +79,24 @@ describe('coming back', { concurrency: false }, () => {
     return programs;
   }
 
-  /** Locks of a dead server whose number belongs to another one by now. */
-  function lockAs(dead: TestNode, alive: TestNode): void {
+  /** Makes the lock files of a dead server name a live process, as if its PID had been reused. */
+  function reusePid(dead: TestNode, alive: TestNode): void {
     const pidFile = (node: TestNode) => join(node.server.dataDirectory, 'postmaster.pid');
     const [pid] = readFileSync(pidFile(alive), 'utf8').split('\n');
     for (const path of [pidFile(dead), join(dead.server.folder, `.s.PGSQL.${dead.server.port}.lock`)])
       writeFileSync(path, readFileSync(path, 'utf8').replace(/^\d+/, `${pid}`));
   }
 
-  step('a server that was killed is rewound by hand, and what only it had is kept and counted', async () => {
+  step('rejoin rewinds a killed master, and keeps and counts its unreplicated commits', async () => {
     const { old, next } = await deposed(5);
-    // pg_rewind itself refuses links.
+    // pg_rewind alone would refuse a symbolic link.
     const [link, configuration] = [
       join(old.server.dataDirectory, 'postgresql.conf'),
       join(old.server.folder, 'elsewhere.conf'),
     ];
     renameSync(link, configuration);
     symlinkSync(configuration, link);
-    // Set for other work, and nothing listens there: the data directory says where its server is.
+    // The environment points to a closed port. rejoin must find the server through the data directory.
     const elsewhere = { PGHOST: '127.0.0.1', PGPORT: '1', PGUSER: keeperRole, PGDATABASE: 'postgres' };
     const own = ['-D', old.server.dataDirectory, '--bin-directory', installation.binDirectory];
     const result = await pgkeeper(['rejoin', ...own, '--json'], elsewhere);
@@ -105,7 +105,7 @@ describe('coming back', { concurrency: false }, () => {
     const report = JSON.parse(result.out) as Report;
     assert.match(report.detail, hasRewind ? /rewound with pg_rewind/ : /fresh copy/);
     assert.equal(report.streams, true);
-    assert.ok(report.lost !== null, 'something was lost');
+    assert.ok(report.lost !== null, 'the report lists lost WAL');
     assert.ok((report.lost.commits ?? 0) >= 5, `${report.lost.commits} commits`);
     const kept = readdirSync(report.lost.folder);
     assert.ok(
@@ -116,36 +116,36 @@ describe('coming back', { concurrency: false }, () => {
     const [gone] = await old.server.query<{ gone: boolean }>(
       `select to_regclass('only_here') is null as gone`,
     );
-    assert.equal(gone?.gone, true, 'the standby is on the history of the master');
-    const told = await next.server.query<{ code: string }>(
+    assert.equal(gone?.gone, true, "the standby is on the master's timeline");
+    const reported = await next.server.query<{ code: string }>(
       'select code from pgkeeper.events where node = $1 order by id desc limit 2',
       [old.name],
     );
     assert.deepEqual(
-      told.map(({ code }) => code),
+      reported.map(({ code }) => code),
       ['rejoined', 'wal-set-aside'],
     );
     await backInCluster(old, next.name);
   });
 
   step(
-    'it is refused while a worker runs, and where the server takes writes; a standby that streams is left alone',
+    'rejoin is refused on a master with a running worker, and leaves a streaming standby alone',
     async () => {
-      const master = await two.master();
+      const master = await three.master();
       const running = await rejoin(master);
       assert.equal(running.code, 4);
       assert.match(running.err, /a worker runs for/);
-      const [standby] = two.cluster.nodes.filter(({ name }) => name !== master.name);
+      const [standby] = three.cluster.nodes.filter(({ name }) => name !== master.name);
       assert.ok(standby !== undefined);
-      // For a moment it does not, when it goes over to its slot.
+      // Retry, because the standby briefly stops streaming when it switches to its slot.
       await until(
-        'its worker runs, and it streams: nothing to do',
+        'rejoin finds nothing to do on a streaming standby with a worker',
         async () => (await rejoin(standby)).code === 0,
       );
       await standby.worker.stop();
       const foreign = await rejoin(standby, '--from', 'host=127.0.0.1 port=1 user=nobody');
       assert.equal(foreign.code, 3, foreign.err);
-      const other = two.cluster.nodes.find(({ name }) => name !== master.name && name !== standby.name);
+      const other = three.cluster.nodes.find(({ name }) => name !== master.name && name !== standby.name);
       const fromStandby = await rejoin(standby, '--from', other?.server.conninfo(keeperRole) ?? '');
       assert.equal(fromStandby.code, 4);
       assert.match(fromStandby.err, /is a standby itself/);
@@ -159,41 +159,44 @@ describe('coming back', { concurrency: false }, () => {
       const { detail, lost, streams } = JSON.parse(again.out) as Report;
       assert.deepEqual({ lost, streams }, { lost: null, streams: true });
       assert.match(detail, /streams from the master, .* already: nothing to do/);
-      assert.equal(await startedAt(), before, 'it was not restarted');
+      assert.equal(await startedAt(), before, 'the standby was not restarted');
       await backInCluster(standby, master.name);
     },
   );
 
-  step('--copy makes it afresh, with its own settings, and says when it is no node any more', async () => {
-    const master = await two.master();
-    const [standby] = two.cluster.nodes.filter(({ name }) => name !== master.name);
-    assert.ok(standby !== undefined);
-    await standby.worker.stop();
-    await standby.server.stop();
-    const onMaster = ['-d', master.server.conninfo()];
-    const removed = await pgkeeper(['del-node', standby.name, ...onMaster]);
-    assert.equal(removed.code, 0, removed.err);
-    const result = await rejoin(standby, '--copy');
-    assert.equal(result.code, 0, result.err);
-    assert.match((JSON.parse(result.out) as Report).detail, /fresh copy/);
-    assert.match(result.err, /is no longer a node of this cluster.* pgkeeper add-node/);
-    const conninfo = standby.server.conninfo(keeperRole);
-    const added = await pgkeeper(['add-node', standby.name, conninfo, '--no-wait', ...onMaster]);
-    assert.equal(added.code, 0, added.err);
-    await backInCluster(standby, master.name);
-  });
+  step(
+    "--copy makes a fresh copy with the node's own settings, and warns if the node was removed",
+    async () => {
+      const master = await three.master();
+      const [standby] = three.cluster.nodes.filter(({ name }) => name !== master.name);
+      assert.ok(standby !== undefined);
+      await standby.worker.stop();
+      await standby.server.stop();
+      const onMaster = ['-d', master.server.conninfo()];
+      const removed = await pgkeeper(['del-node', standby.name, ...onMaster]);
+      assert.equal(removed.code, 0, removed.err);
+      const result = await rejoin(standby, '--copy');
+      assert.equal(result.code, 0, result.err);
+      assert.match((JSON.parse(result.out) as Report).detail, /fresh copy/);
+      assert.match(result.err, /is no longer a node of this cluster.* pgkeeper add-node/);
+      const conninfo = standby.server.conninfo(keeperRole);
+      const added = await pgkeeper(['add-node', standby.name, conninfo, '--no-wait', ...onMaster]);
+      assert.equal(added.code, 0, added.err);
+      await backInCluster(standby, master.name);
+    },
+  );
 
-  step('the worker keeps aside what only its server had, and tells of it', async () => {
+  step('the worker sets unreplicated commits aside and reports them', async () => {
     const { old, next } = await deposed(4);
     const wall = Date.now();
-    const before = existsSync(keptBy(old)) ? readdirSync(keptBy(old)).length : 0;
+    const before = existsSync(lostWalFolder(old)) ? readdirSync(lostWalFolder(old)).length : 0;
     old.worker.start();
     const { fields } = await old.worker.untilDecision('wal-set-aside', wall, 60_000);
     assert.ok(Number(fields['commits']) >= 4, JSON.stringify(fields));
     assert.ok(existsSync(join(String(fields['folder']), 'lost-wal.json')));
-    assert.equal(readdirSync(keptBy(old)).length, before + 1);
+    assert.equal(readdirSync(lostWalFolder(old)).length, before + 1);
     await backInCluster(old, next.name);
-    await until('the cluster knows it too', async () => {
+    await until('the event is stored on the master', async () => {
       const rows = await next.server.query(
         `select from pgkeeper.events where code = 'wal-set-aside' and node = $1`,
         [old.name],
@@ -202,20 +205,21 @@ describe('coming back', { concurrency: false }, () => {
     });
   });
 
-  step('data that were half rewound when worker and host died are made anew by the next worker', async () => {
-    const master = await two.master();
-    const [standby] = two.cluster.nodes.filter(({ name }) => name !== master.name);
+  step('a restarted worker replaces half-rewound data with a fresh copy', async () => {
+    const master = await three.master();
+    const [standby] = three.cluster.nodes.filter(({ name }) => name !== master.name);
     assert.ok(standby !== undefined);
     const { dataDirectory } = standby.server;
     await standby.worker.kill();
     standby.server.kill();
-    await until('it is dead', () => !standby.server.isRunning());
-    lockAs(standby, master);
+    await until('the server has exited', () => !standby.server.isRunning());
+    reusePid(standby, master);
     markUnfinished(dataDirectory, { what: 'rewind', source: 'n0:1', since: new Date().toISOString() });
-    // No registry to read: the catalogs are gone.
+    // Destroy the catalogs, so that the registry cannot be read.
     rmSync(join(dataDirectory, 'base', '1'), { recursive: true });
     writeFileSync(join(dataDirectory, 'global', 'pg_control'), Buffer.alloc(8192));
-    // What it had may have been counted for a master that is down: an older one must not take its place.
+    // The node must not copy a master of an older epoch. Its data may have counted for a newer master that is
+    // now down.
     const control = bareControl(() => dataDirectory);
     const followed = control.followed();
     control.follow(`host=127.0.0.1 fallback_application_name=pgkeeper:99`);
@@ -230,42 +234,42 @@ describe('coming back', { concurrency: false }, () => {
     await backInCluster(standby, master.name);
   });
 
-  step('a server that was brought back and does not start is started again, and nothing else', async () => {
+  step('if a rejoined server fails to start, the worker retries the start and not the rejoin', async () => {
     const { old, next } = await deposed(1);
-    const mended = join(two.cluster.folder, 'mended');
+    const fixed = join(three.cluster.folder, 'mended');
     // backup_label is there from a rewind or copy until the first start.
     const { dataDirectory } = old.server;
-    const pgCtl = `if [ -e '${dataDirectory}/backup_label' ] && [ "$1" != stop ] && [ ! -e '${mended}' ]; then
+    const pgCtl = `if [ -e '${dataDirectory}/backup_label' ] && [ "$1" != stop ] && [ ! -e '${fixed}' ]; then
   echo 'FATAL:  no key file' >> '${dataDirectory}/pgkeeper-start.log'; exit 1
 fi
 exec '${join(installation.binDirectory, 'pg_ctl')}' "$@"`;
     const wall = Date.now();
     old.worker.start(['--bin-directory', programsWith('programs-that-do-not-start', { pg_ctl: pgCtl })]);
-    const told = (code: string) => old.worker.decisions(wall).filter(({ reason }) => reason === code);
-    await until('it was started again twice', () => told('server-start-failed').length >= 2);
-    assert.match(told('rejoin-failed')[0]?.msg ?? '', /does not start: .*FATAL: {2}no key file/);
-    assert.match(told('server-start-failed')[1]?.msg ?? '', /FATAL: {2}no key file/);
-    writeFileSync(mended, '');
+    const reported = (code: string) => old.worker.decisions(wall).filter(({ reason }) => reason === code);
+    await until('two more starts have failed', () => reported('server-start-failed').length >= 2);
+    assert.match(reported('rejoin-failed')[0]?.msg ?? '', /does not start: .*FATAL: {2}no key file/);
+    assert.match(reported('server-start-failed')[1]?.msg ?? '', /FATAL: {2}no key file/);
+    writeFileSync(fixed, '');
     await backInCluster(old, next.name);
-    assert.equal(told('rejoin-started').length, 1);
+    assert.equal(reported('rejoin-started').length, 1);
   });
 
   step(
-    'a rejoin that fails leaves the node fenced, says why, and is tried again with growing pauses',
+    'a failed rejoin leaves the node fenced, logs the reason, and is retried with growing delays',
     async () => {
       const { old, next } = await deposed(1);
       const outOfOrder = 'echo "out of order" >&2; exit 1';
       const programs = programsWith('programs', { pg_rewind: outOfOrder, pg_basebackup: outOfOrder });
       const wall = Date.now();
       old.worker.start(['--bin-directory', programs]);
-      const failures = await until('it has failed twice', () => {
+      const failures = await until('the rejoin has failed twice', () => {
         const found = old.worker.decisions(wall).filter(({ reason }) => reason === 'rejoin-failed');
         return found.length >= 2 ? found : null;
       });
       const pauses = failures.map(({ fields }) => Number(fields['retryMs']));
       assert.ok((pauses[1] ?? 0) > (pauses[0] ?? 0), pauses.join(', '));
       assert.match(failures[0]?.msg ?? '', /out of order/);
-      const [row] = await until('its server runs in between', () =>
+      const [row] = await until('the server runs between attempts', () =>
         old.server.query<{ standby: boolean; fenced: string }>(
           `select pg_is_in_recovery() as standby, current_setting('pg_keeper.fenced') as fenced`,
         ),
@@ -277,13 +281,11 @@ exec '${join(installation.binDirectory, 'pg_ctl')}' "$@"`;
           symlinkSync(join(installation.binDirectory, name), join(programs, name));
       }
       await backInCluster(old, next.name);
-      const folders = readdirSync(keptBy(old)).map((name) => join(keptBy(old), name, 'lost-wal.json'));
-      const notes = folders.map((path) => readFileSync(path, 'utf8'));
-      assert.equal(
-        new Set(notes).size,
-        notes.length,
-        'the same loss is kept once, however often it is tried',
+      const folders = readdirSync(lostWalFolder(old)).map((name) =>
+        join(lostWalFolder(old), name, 'lost-wal.json'),
       );
+      const notes = folders.map((path) => readFileSync(path, 'utf8'));
+      assert.equal(new Set(notes).size, notes.length, 'the same lost WAL is set aside only once');
     },
   );
 });

@@ -43,7 +43,7 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
     const step = stepsOn(() => three);
     const older = `the installed objects have version ${version}, this program is ${programVersion()}`;
 
-    async function renew(node: TestNode): Promise<void> {
+    async function upgradeWorker(node: TestNode): Promise<void> {
       assert.equal(await node.worker.stop(), 0);
       node.worker.program = program;
       node.worker.start();
@@ -61,13 +61,13 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
     }
 
     step(
-      'two new workers and an old one with old objects: the old master is replaced, and follows',
+      'with two new workers and old SQL objects, the master with the old worker is replaced and rejoined',
       async () => {
         const installed = await three.node('n1').server.query('select pgkeeper.version() as version');
         assert.deepEqual(installed, [{ version }]);
         await three.untilAllVote('n1');
         for (const name of ['n2', 'n3']) {
-          await renew(three.node(name));
+          await upgradeWorker(three.node(name));
           await three.cluster.untilSettled('n1');
         }
         const next = await failOver();
@@ -75,12 +75,14 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
       },
     );
 
-    step('new workers, and check, say that the objects are older, and how to renew them', async () => {
+    step('new workers and check report that the SQL objects are older, and how to upgrade them', async () => {
       const master = await three.master();
       for (const name of ['n2', 'n3']) {
         const { worker } = three.node(name);
         const text = `${older}; on the master: pgkeeper migrate; the worker continues to use them`;
-        await until('the log says so', () => readFileSync(worker.logPath, 'utf8').includes(text));
+        await until('the worker logs the version difference', () =>
+          readFileSync(worker.logPath, 'utf8').includes(text),
+        );
       }
       const check = await pgkeeper(['check', '-d', master.server.conninfo()]);
       assert.match(check.out.replaceAll(/\s+/g, ' '), new RegExp(`${older}; automatic failover still works`));
@@ -92,44 +94,50 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
       assert.match(refused.err, version === '0.1.0' ? /older than this program/ : /member of this cluster/);
     });
 
-    step('with its master lost and one worker away an old worker takes over among new ones', async () => {
-      const old = await three.master();
-      const [away] = three.cluster.nodes.filter(({ name }) => name !== old.name && name !== 'n1');
-      assert.ok(away !== undefined && old.name !== 'n1');
-      await three.untilAllVote(old.name);
-      await away.worker.stop();
-      const since = performance.now();
-      old.worker.killNow();
-      old.server.kill();
-      const next = await three.untilTakenOver(old, since);
-      assert.equal(next.name, 'n1', 'nobody else has a worker');
-      for (const { worker } of [away, old]) worker.start();
-      await three.cluster.untilSettled('n1');
-      await three.assertNothingLost(next);
-      three.assertNoOverlap(since);
-    });
+    step(
+      'an old worker takes over among new ones when the master is lost and one worker is stopped',
+      async () => {
+        const old = await three.master();
+        const [away] = three.cluster.nodes.filter(({ name }) => name !== old.name && name !== 'n1');
+        assert.ok(away !== undefined && old.name !== 'n1');
+        await three.untilAllVote(old.name);
+        await away.worker.stop();
+        const since = performance.now();
+        old.worker.killNow();
+        old.server.kill();
+        const next = await three.untilTakenOver(old, since);
+        assert.equal(next.name, 'n1', 'n1 is the only node with a running worker');
+        for (const { worker } of [away, old]) worker.start();
+        await three.cluster.untilSettled('n1');
+        await three.assertNothingLost(next);
+        three.assertNoOverlap(since);
+      },
+    );
 
-    step('the objects are renewed under the workers, old and new, and nobody loses anything', async () => {
-      const master = await three.master();
-      await three.untilAllVote(master.name);
-      const wall = Date.now();
-      const { host, port } = master.server;
-      const connection = { host, port, user: 'postgres', database: 'postgres' };
-      const outcomes = await Promise.all([1, 2].map(() => migrateUp({ connection })));
-      assert.deepEqual(outcomes.map(({ kind }) => kind).sort(), ['done', 'nothing-to-do']);
-      if (master.server.installation.major >= 15)
-        await master.server.query(grantsFor(keeperRole, { withoutPassword: true }));
-      await three.untilWriting();
-      await three.untilAllVote(master.name);
-      const bad = three.cluster.nodes.flatMap(({ worker }) =>
-        worker.decisions(wall).filter(({ reason }) => /lapsed|lost|claim|suspected|removed/.test(reason)),
-      );
-      assert.deepEqual(bad, []);
-      await failOver();
-    });
+    step(
+      'the SQL objects are upgraded under old and new workers, and no lease or commit is lost',
+      async () => {
+        const master = await three.master();
+        await three.untilAllVote(master.name);
+        const wall = Date.now();
+        const { host, port } = master.server;
+        const connection = { host, port, user: 'postgres', database: 'postgres' };
+        const outcomes = await Promise.all([1, 2].map(() => migrateUp({ connection })));
+        assert.deepEqual(outcomes.map(({ kind }) => kind).sort(), ['done', 'nothing-to-do']);
+        if (master.server.installation.major >= 15)
+          await master.server.query(grantsFor(keeperRole, { withoutPassword: true }));
+        await three.untilWriting();
+        await three.untilAllVote(master.name);
+        const bad = three.cluster.nodes.flatMap(({ worker }) =>
+          worker.decisions(wall).filter(({ reason }) => /lapsed|lost|claim|suspected|removed/.test(reason)),
+        );
+        assert.deepEqual(bad, []);
+        await failOver();
+      },
+    );
 
-    step('with the last worker new everything is of one release', async () => {
-      await renew(three.node('n1'));
+    step('after the last worker is upgraded, failover works and check reports one version', async () => {
+      await upgradeWorker(three.node('n1'));
       const master = await three.master();
       await three.untilAllVote(master.name);
       const next = await failOver();
@@ -143,7 +151,7 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
         [],
         'pgkeeper',
       );
-      assert.equal(row?.seen, 3, 'the workers’ role may use what is new');
+      assert.equal(row?.seen, 3, 'the workers’ role can read the new objects');
     });
   });
 }

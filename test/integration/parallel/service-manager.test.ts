@@ -1,4 +1,7 @@
-/** The worker as systemd sees it: ready, alive, reloading, stopping; killed when it hangs, without harm to server and guard. */
+/**
+ * The worker's notifications to systemd: ready, watchdog, reloading and stopping. Killing a hung worker must
+ * not affect the server or the guard.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,10 +15,10 @@ import { NotifySocket, whyNoNotifySocket } from '../../support/notify-socket.js'
 import { skipLoudly } from '../../support/skip.js';
 
 const why = whyNoNotifySocket();
-/** T = 6 s, lease_ttl = 4 s: half of the lease, as in the unit. */
+/** Half of lease_ttl, as in the unit file. Here T = 6 s and lease_ttl = 4 s. */
 const watchdogMs = 2000;
 
-test('a service manager can be played here', (context) => {
+test('a service manager can be simulated on this machine', (context) => {
   if (why !== null) skipLoudly(context, why);
 });
 
@@ -41,7 +44,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
 
   const step = stepsOn(() => three);
 
-  step('it is ready when it has looked at its server, and shows its state', async () => {
+  step('the worker reports ready after it has polled its server, and shows its state', async () => {
     const { worker } = three.node('n1');
     await worker.stop();
     const since = performance.now();
@@ -56,7 +59,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     await three.untilAllVote('n1');
   });
 
-  step('an idle worker is never silent for as long as the watchdog waits', async () => {
+  step('an idle worker notifies the watchdog within every interval', async () => {
     const since = performance.now();
     await delay(4 * watchdogMs);
     const times = [since, ...socket.said('WATCHDOG=1', since).map(({ at }) => at), performance.now()];
@@ -64,7 +67,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     assert.ok(Math.max(...gaps) < watchdogMs, gaps.map(Math.round).join(', '));
   });
 
-  step('a reload is told, with the time at which it began', async () => {
+  step('the worker reports a reload with its start time', async () => {
     const since = performance.now();
     three.node('n1').worker.signal('SIGHUP');
     const reloading = await socket.untilSaid('RELOADING=1', since);
@@ -75,7 +78,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     assert.ok(agoMs > 0 && agoMs < 10_000, `${agoMs} ms ago`);
   });
 
-  step('nothing that the worker starts can speak for the unit', async () => {
+  step('the guard does not inherit the notification variables', async () => {
     const [guard] = guardsOf(three.node('n1'));
     assert.ok(guard !== undefined);
     const environment = readFileSync(`/proc/${guard}/environ`, 'utf8');
@@ -84,7 +87,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
   });
 
   step(
-    'a worker that hangs falls silent; killed for that, it leaves server and guard as they are',
+    'a hung worker stops notifying the watchdog, and killing it affects neither server nor guard',
     async () => {
       const { worker, server } = three.node('n1');
       const postmaster = postmasterOf(server.dataDirectory);
@@ -98,13 +101,13 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
       await delay(200);
       worker.start([], forWorker());
       await three.untilAllVote('n1');
-      assert.equal(postmasterOf(server.dataDirectory), postmaster, 'the same server');
-      assert.deepEqual(guardsOf(three.node('n1')), guards, 'the same guard');
+      assert.equal(postmasterOf(server.dataDirectory), postmaster, 'the server was not restarted');
+      assert.deepEqual(guardsOf(three.node('n1')), guards, 'the guard was not restarted');
       assert.equal((await three.master()).name, 'n1');
     },
   );
 
-  step('stopping is told', async () => {
+  step('the worker reports that it is stopping', async () => {
     const { worker } = three.node('n1');
     const since = performance.now();
     assert.equal(await worker.stop(), 0);
@@ -113,7 +116,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     await three.untilAllVote('n1');
   });
 
-  step('a server that is down does not keep it from being ready', async () => {
+  step('the worker reports ready even if its server is down', async () => {
     const { worker, server } = three.node('n3');
     await worker.stop();
     await server.stop();
@@ -126,17 +129,17 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     await three.untilAllVote('n1');
   });
 
-  step('without systemd-notify it says so once and works as ever', async () => {
+  step('without systemd-notify the worker logs one warning and keeps working', async () => {
     const { worker } = three.node('n2');
     await worker.stop();
     const before = logOf(worker.logPath).length;
     worker.start([], { ...forWorker(), PATH: '/nonexistent' });
     await three.untilAllVote('n1');
     await delay(2 * watchdogMs);
-    const told = logOf(worker.logPath)
+    const warnings = logOf(worker.logPath)
       .slice(before)
-      .match(/systemd cannot be told of this worker/g);
-    assert.equal(told?.length, 1);
+      .match(/systemd cannot be warnings of this worker/g);
+    assert.equal(warnings?.length, 1);
     assert.ok(worker.isRunning());
   });
 
@@ -144,9 +147,9 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     return serverProcesses(dataDirectory).find(({ title }) => !title.startsWith('postgres: '))?.pid;
   }
 
-  /** As systemd does it: the time counts from the last sign of life. */
+  /** Waits as systemd does: the timeout counts from the last watchdog notification. */
   async function untilSilent(since: number): Promise<void> {
-    await until('the watchdog runs out', () => {
+    await until('the watchdog expires', () => {
       const last = Math.max(since - watchdogMs / 2, ...socket.said('WATCHDOG=1').map(({ at }) => at));
       return performance.now() - last > watchdogMs;
     });

@@ -136,24 +136,27 @@ describe('a cluster with unusual defaults', { concurrency: false }, () => {
     await three.assertNothingLost(three.node('n2'));
   });
 
-  step('a standby that asks for GSS ends no worker, and the logs say why it is missing', async () => {
-    const [master, { server }] = [three.node('n2'), three.node('n3')];
-    const file = join(server.dataDirectory, 'pg_hba.conf');
-    const rules = readFileSync(file, 'utf8');
-    writeFileSync(file, `host all ${keeperRole} 127.0.0.1/32 gss\n${rules}`);
-    await server.query('select pg_reload_conf()');
-    const others = [three.node('n1'), master];
-    await until('the other workers report it', async () => {
-      await server.query(
-        `select pg_terminate_backend(pid) from pg_stat_activity where application_name ~ '^pgk .* n[12]$'`,
-      );
-      return others.every(({ worker }) => /GSSAPI/.test(worker.log()));
-    });
-    assert.ok(others.every(({ worker }) => worker.isRunning()));
-    writeFileSync(file, rules);
-    await server.query('select pg_reload_conf()');
-    await three.untilAllVote(master.name);
-  });
+  step(
+    'a standby that requires GSSAPI crashes no worker, and the logs say why it is unreachable',
+    async () => {
+      const [master, { server }] = [three.node('n2'), three.node('n3')];
+      const file = join(server.dataDirectory, 'pg_hba.conf');
+      const rules = readFileSync(file, 'utf8');
+      writeFileSync(file, `host all ${keeperRole} 127.0.0.1/32 gss\n${rules}`);
+      await server.query('select pg_reload_conf()');
+      const others = [three.node('n1'), master];
+      await until('the other workers report it', async () => {
+        await server.query(
+          `select pg_terminate_backend(pid) from pg_stat_activity where application_name ~ '^pgk .* n[12]$'`,
+        );
+        return others.every(({ worker }) => /GSSAPI/.test(worker.log()));
+      });
+      assert.ok(others.every(({ worker }) => worker.isRunning()));
+      writeFileSync(file, rules);
+      await server.query('select pg_reload_conf()');
+      await three.untilAllVote(master.name);
+    },
+  );
 
   step('a master that dies while its conninfo is unusable is replaced, and the logs say why', async () => {
     const old = three.node('n2');

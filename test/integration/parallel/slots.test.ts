@@ -1,6 +1,7 @@
 /**
- * Replication slots that the workers keep: every node's on every node, moved along on the standbys, so that a node that was away finds
- * its WAL on whoever is master then. The servers keep no WAL beyond what slots hold.
+ * The replication slots that the workers manage. Each node has a slot on every other node, and standbys
+ * advance theirs. A node that was down therefore finds its WAL on any later master. In these tests the
+ * servers keep no WAL beyond what the slots retain.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -19,7 +20,7 @@ interface Slot {
   readonly active: boolean;
   readonly wal_status: string | null;
   readonly xmin: string | null;
-  /** Bytes. */
+  /** restart_lsn, in bytes. */
   readonly restart: string;
 }
 
@@ -30,7 +31,7 @@ interface Finding {
 }
 
 const segment = 16 * 1024 ** 2;
-/** Two polls of the worker's upkeep and some more. */
+/** Two rounds of the worker's slot upkeep, plus a margin. */
 const boundMs = 30_000;
 
 describe('replication slots of three servers', { concurrency: false }, () => {
@@ -65,14 +66,14 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     return (await slotsOn(node)).find(({ slot_name }) => slot_name === slotNameOf(name)) ?? assert.fail();
   }
 
-  async function streamsBy(node: TestNode): Promise<string> {
+  async function primarySlotName(node: TestNode): Promise<string> {
     const [row] = await node.server.query<{ name: string }>(
       `select current_setting('primary_slot_name') as name`,
     );
     return row?.name ?? '';
   }
 
-  /** As its worker shows itself on its own server. */
+  /** Returns the states in the application_name of the worker's sessions on the local server. */
   async function workerStates(node: TestNode): Promise<readonly string[]> {
     const rows = await node.server.query<{ state: string }>(
       `select split_part(application_name, ' ', 2) as state from pg_stat_activity where application_name like 'pgk % ' || $1`,
@@ -82,7 +83,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     return rows.map(({ state }) => state);
   }
 
-  /** Bytes. */
+  /** Returns the redo LSN of the last checkpoint, in bytes. */
   async function redoOf(node: TestNode): Promise<number> {
     const [row] = await node.server.query<{ at: string }>(
       `select (redo_lsn - '0/0')::text as at from pg_control_checkpoint()`,
@@ -90,7 +91,10 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     return Number(row?.at);
   }
 
-  /** Each server has the slots of the others, and each standby uses its own, but for those in `own`. */
+  /**
+   * Waits until each server has a slot for every other node and each standby uses its slot. `own` names the
+   * standbys that use a user-defined slot instead.
+   */
   async function untilSlotsAreRight(master: TestNode, own: Readonly<Record<string, string>> = {}) {
     const names = three.cluster.nodes.map(({ name }) => name);
     for (const node of three.cluster.nodes)
@@ -108,7 +112,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
             const inUse = others.filter((name) => own[name] === undefined).map(slotNameOf);
             const active = slots.filter((slot) => slot.active).map(({ slot_name }) => slot_name);
             assert.deepEqual(active, inUse);
-          } else assert.equal(await streamsBy(node), own[node.name] ?? slotNameOf(node.name));
+          } else assert.equal(await primarySlotName(node), own[node.name] ?? slotNameOf(node.name));
           return true;
         },
         boundMs,
@@ -116,7 +120,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       );
   }
 
-  /** Fills `segments` of WAL and makes the server remove what nobody needs. */
+  /** Writes `segments` WAL segments, then runs a checkpoint to remove unneeded WAL. */
   async function writeWal(master: TestNode, segments: number): Promise<void> {
     const client = await master.server.connect();
     try {
@@ -130,11 +134,11 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     }
   }
 
-  const bystanders = (...busy: readonly TestNode[]) =>
+  const nodesExcept = (...busy: readonly TestNode[]) =>
     three.cluster.nodes.filter((node) => !busy.includes(node));
 
   step(
-    'each node gets a slot on each other node and streams by it, and no client waits for that',
+    'each node gets a slot on every other node and streams through it, without stalling clients',
     async () => {
       const master = await three.master();
       const since = performance.now();
@@ -152,23 +156,26 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     },
   );
 
-  step('on the standbys the slots move along, in maintenance too, and hold no rows', async () => {
+  step('slots on standbys advance, also in maintenance, and have no xmin', async () => {
     const master = await three.master();
-    const [one, two] = bystanders(master);
+    const [one, two] = nodesExcept(master);
     assert.ok(one !== undefined && two !== undefined);
     await master.server.query('select pgkeeper.set_maintenance($1, true)', [one.name]);
     await until(
-      'its worker knows of the maintenance',
+      'the worker is in maintenance',
       async () => (await workerStates(one)).every((state) => state === 'maintenance'),
       boundMs,
       200,
     );
     const before = Number((await slotOf(two.name, one)).restart);
     const masters = Number((await slotOf(master.name, one)).restart);
-    await until('vacuum heeds the standby', async () => (await slotOf(one.name, master)).xmin !== null);
+    await until(
+      "the standby's slot on the master has an xmin",
+      async () => (await slotOf(one.name, master)).xmin !== null,
+    );
     await writeWal(master, 3);
     await until(
-      `the slots on ${one.name} have moved`,
+      `the slots on ${one.name} have advanced`,
       async () =>
         (await one.server.query('checkpoint')) &&
         Number((await slotOf(two.name, one)).restart) >= before + 2 * segment &&
@@ -183,24 +190,27 @@ describe('replication slots of three servers', { concurrency: false }, () => {
   });
 
   step(
-    'a standby that was away through much WAL and a failover streams on, without rewind or copy',
+    'a standby that missed much WAL and a failover resumes streaming without a rewind or copy',
     async () => {
       const old = await three.master();
       await three.untilAllVote(old.name);
-      const [next, away] = bystanders(old);
+      const [next, away] = nodesExcept(old);
       assert.ok(next !== undefined && away !== undefined);
       const wall = Date.now();
       await away.worker.stop();
       await away.server.stop();
-      await until('its slot is idle', async () => !(await slotOf(away.name, old)).active);
+      await until(
+        'the slot of the stopped standby is inactive',
+        async () => !(await slotOf(away.name, old)).active,
+      );
       const wanted = Number((await slotOf(away.name, old)).restart);
       for (let round = 0; round < 3; round++) await writeWal(old, 4);
-      await until('without slots its WAL would be gone there', async () => {
+      await until('only the slot retains the WAL on the next master', async () => {
         await next.server.query('checkpoint');
         return (await redoOf(next)) > wanted + 8 * segment;
       });
       assert.ok(Number((await slotOf(away.name, next)).restart) <= wanted);
-      // With two servers of three nobody is elected before the old one is back as a voter.
+      // One of three servers is already down, so the election needs the old master back as a voter.
       await old.worker.kill();
       for (const pid of guardsOf(old)) process.kill(pid, 'SIGKILL');
       const since = performance.now();
@@ -212,7 +222,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       await away.server.start();
       away.worker.start();
       await until(
-        'it streams from the new master by its slot',
+        'the standby streams from the new master through its slot',
         async () => (await slotOf(away.name, next)).active,
         boundMs,
       );
@@ -228,29 +238,29 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     },
   );
 
-  step('a crashed master leaves slots behind that are right again when it is a standby', async () => {
+  step('the slots of a crashed master are correct again after its rejoin', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
     await untilSlotsAreRight(old);
-    const [one, two] = bystanders(old);
+    const [one, two] = nodesExcept(old);
     assert.ok(one !== undefined && two !== undefined);
     const next = await three.crash(old);
     const sibling = next === one ? two : one;
-    assert.equal(await streamsBy(sibling), slotNameOf(sibling.name), 'it kept its slot');
+    assert.equal(await primarySlotName(sibling), slotNameOf(sibling.name), 'the other standby kept its slot');
     assert.equal((await slotOf(sibling.name, next)).active, true);
     await three.cluster.untilSettled(next.name);
     await untilSlotsAreRight(next);
     await three.assertNothingLost(next);
   });
 
-  step('a slot that was lost is told of, and made anew', async () => {
+  step('a lost slot is reported and recreated', async () => {
     const master = await three.master();
-    const [one, two] = bystanders(master);
+    const [one, two] = nodesExcept(master);
     assert.ok(one !== undefined && two !== undefined);
     one.worker.freeze();
     await one.server.changeSettings({ max_slot_wal_keep_size: '1MB' });
     await writeWal(master, 4);
-    await until('it is lost', async () => {
+    await until('the slot is lost', async () => {
       await one.server.query('checkpoint');
       return (await slotOf(two.name, one)).wal_status === 'lost';
     });
@@ -275,30 +285,33 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     );
   });
 
-  step('the slot of a removed node is dropped everywhere, and made again with the node', async () => {
-    const master = await three.master();
-    const [one, gone] = bystanders(master);
-    assert.ok(one !== undefined && gone !== undefined);
-    await master.server.query('select pgkeeper.del_node($1)', [gone.name]);
-    for (const node of [master, one])
-      await until(
-        `its slot is gone from ${node.name}`,
-        async () => (await slotsOn(node)).every(({ slot_name }) => slot_name !== slotNameOf(gone.name)),
-        boundMs,
-        200,
-      );
-    assert.deepEqual(await slotsOn(gone), []);
-    assert.equal(await streamsBy(gone), '');
-    await three.cluster.register(gone.name, master.server);
-    await three.cluster.untilSettled(master.name);
-    await untilSlotsAreRight(master);
-  });
-
   step(
-    "with manage_slots off they go; a slot of the user's own stays in use when it is on again",
+    'the slot of a removed node is dropped everywhere, and recreated when the node is added again',
     async () => {
       const master = await three.master();
-      const [one] = bystanders(master);
+      const [one, gone] = nodesExcept(master);
+      assert.ok(one !== undefined && gone !== undefined);
+      await master.server.query('select pgkeeper.del_node($1)', [gone.name]);
+      for (const node of [master, one])
+        await until(
+          `the slot is dropped on ${node.name}`,
+          async () => (await slotsOn(node)).every(({ slot_name }) => slot_name !== slotNameOf(gone.name)),
+          boundMs,
+          200,
+        );
+      assert.deepEqual(await slotsOn(gone), []);
+      assert.equal(await primarySlotName(gone), '');
+      await three.cluster.register(gone.name, master.server);
+      await three.cluster.untilSettled(master.name);
+      await untilSlotsAreRight(master);
+    },
+  );
+
+  step(
+    'manage_slots = off drops the slots, and a user-defined slot stays in use when it is on again',
+    async () => {
+      const master = await three.master();
+      const [one] = nodesExcept(master);
       assert.ok(one !== undefined);
       for (const { server } of three.cluster.nodes)
         await server.changeSettings({ 'pg_keeper.manage_slots': 'off' });
@@ -306,7 +319,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
         await until(
           `no slot is left on ${node.name}`,
           async () =>
-            (await slotsOn(node)).length === 0 && (node === master || (await streamsBy(node)) === ''),
+            (await slotsOn(node)).length === 0 && (node === master || (await primarySlotName(node)) === ''),
           2 * boundMs,
           200,
         );
@@ -319,7 +332,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       const before = Number((await slotOf(one.name, master)).restart);
       await writeWal(master, 1);
       await until(
-        'the slot that it does not use moves along all the same',
+        'the unused managed slot still advances',
         async () => Number((await slotOf(one.name, master)).restart) > before,
         boundMs,
         200,
@@ -328,7 +341,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
         `select active from pg_replication_slots where slot_name = 'mine'`,
       );
       assert.equal(mine?.active, true);
-      assert.equal(await streamsBy(one), 'mine');
+      assert.equal(await primarySlotName(one), 'mine');
       await three.assertNothingLost(master);
     },
   );

@@ -1,4 +1,7 @@
-/** Standbys come and go under load: async and back, nodes added and removed, hooks, asynchronous clusters. */
+/**
+ * Standbys leave and return under load: degraded mode, adding and removing nodes, hooks, and asynchronous
+ * clusters.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,19 +34,19 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
   const step = stepsOn(() => three);
 
   step(
-    'with its synchronous standby lost the master goes on asynchronously, and is synchronous again by itself',
+    'the master degrades when its synchronous standby is lost, and is synchronous again when it returns',
     async () => {
       const master = await three.master();
       await three.untilAllVote(master.name);
       const wall = Date.now();
-      // The only one that is wished synchronous; n3 goes on streaming and voting.
+      // n2 is the only configured synchronous standby. n3 keeps streaming and voting.
       await three.node('n2').server.stop();
       await master.worker.untilDecision('went-async', wall);
       await three.untilWriting();
       const degraded = await registryOf(master);
       assert.equal(degraded.syncNeeded, 0);
-      assert.deepEqual(degraded.syncMembers, ['n2'], 'who may hold acknowledged commits stays on record');
-      await until('status says so', async () => {
+      assert.deepEqual(degraded.syncMembers, ['n2'], 'the synchronous set still lists n2');
+      await until('status shows master:async', async () => {
         const [row] = await master.server.query<{ state: string }>(
           'select state from pgkeeper.status where name = $1',
           [master.name],
@@ -54,7 +57,7 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
       await master.worker.untilDecision('back-to-sync', wall);
       await three.cluster.untilSettled(master.name);
       assert.equal((await registryOf(master)).syncNeeded, 1);
-      await until('async_command ran both ways', () => {
+      await until('async_command has run for both changes', () => {
         const events = hookLines().map((line) => line.split(' ').slice(0, 3).join(' '));
         return events.includes(`async async ${master.name}`) && events.includes(`async sync ${master.name}`);
       });
@@ -71,14 +74,14 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
       gone.name,
     ]);
     assert.equal(removed?.ok, true);
-    await until('it is no voter any more', async () => {
+    await until('the node is no longer a voter', async () => {
       const [row] = await master.server.query<{ voters: number }>(
         'select jsonb_array_length(voters) as voters from pgkeeper.cluster_state',
       );
       return row?.voters === 2;
     });
     await gone.worker.untilDecision('removed');
-    assert.equal(gone.server.isRunning(), true, 'its server runs on');
+    assert.equal(gone.server.isRunning(), true, 'the server keeps running');
     await three.untilWriting();
     await master.server.query('select pgkeeper.add_node($1, $2)', [
       gone.name,
@@ -88,7 +91,7 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
     await three.assertNothingLost(master);
   });
 
-  step('add_node in psql is seen by the workers at once, not at the next heartbeat only', async () => {
+  step('workers notice add_node at once, without waiting for the next heartbeat', async () => {
     const master = await three.master();
     const added = await three.addServer('n4');
     await added.server.copyOf(master.server, keeperRole);
@@ -111,7 +114,7 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
     await open.connect();
     try {
       await open.query('begin; select from pgkeeper.cluster_state for update');
-      // Something for the master to write meanwhile.
+      // Restart a standby, so that the master has a cluster state change to write.
       const [idle] = three.cluster.nodes.filter(({ name }) => name !== master.name && name !== 'n2');
       await idle?.server.restart();
       await delay(leaseTtlMs + 1000);
@@ -125,7 +128,7 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
     await three.assertNothingLost(master);
   });
 
-  step('commands of the operator ran with their placeholders and environment filled', async () => {
+  step('hooks run with their placeholders and environment variables filled in', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     const wall = Date.now();
@@ -143,7 +146,7 @@ describe('standbys of a synchronous cluster', { concurrency: false }, () => {
 });
 
 describe('an asynchronous cluster', { concurrency: false }, () => {
-  test('a crashed master is replaced by the standby that has most, and a failing fencing_command stops that', async () => {
+  test('the most advanced standby replaces a crashed master, but not while fencing_command fails', async () => {
     const three = await FailoverCluster.create({
       nodes: 3,
       syncNames: '',

@@ -1,4 +1,7 @@
-/** Data outside the data directory, in another place on every node, as `clone --tablespace-mapping` leaves it: a rewind and a copy keep to it. */
+/**
+ * Tablespaces with a different location on every node, as after `clone --tablespace-mapping`. A rewind and a
+ * copy must keep each node's location.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,13 +16,13 @@ import { skipLoudly } from '../../support/skip.js';
 const missing = ['pg_basebackup', 'pg_rewind'].filter(
   (name) => !existsSync(join(installation.binDirectory, name)),
 );
-const why = missing.length === 0 ? null : `without ${missing.join(' and ')} there are no tablespaces`;
+const why = missing.length === 0 ? null : `tablespaces cannot be tested without ${missing.join(' and ')}`;
 
-test('tablespaces can be rewound here', (context) => {
+test('tablespaces can be tested on this machine', (context) => {
   if (why !== null) skipLoudly(context, why);
 });
 
-describe('a tablespace', { concurrency: false, skip: why ?? false }, () => {
+describe('tablespaces', { concurrency: false, skip: why ?? false }, () => {
   let three: FailoverCluster;
 
   before(async () => {
@@ -51,32 +54,35 @@ describe('a tablespace', { concurrency: false, skip: why ?? false }, () => {
     return (await server.query(sql))[0];
   }
 
-  /** It streams, has what the master has, and has it in its own place. */
-  async function assertWhole(node: TestNode, master: TestNode): Promise<void> {
+  /** Asserts that the node has the master's data, in its own tablespace location. */
+  async function assertMatchesMaster(node: TestNode, master: TestNode): Promise<void> {
     await three.untilAllVote(master.name);
     assert.deepEqual(linksOf(node), [join(node.server.folder, 'elsewhere')]);
     assert.deepEqual(await contentOf(node), await contentOf(master));
     await three.assertNothingLost(master);
   }
 
-  step('of a former master is rewound where it is; one that only it had is gone', async () => {
-    const { old, next } = await deposedMaster(three, async (client) => {
-      await client.query(`update ballast set t = 'old' where g % 3 = 0`);
-      const place = freshFolder(three.cluster.folder, 'only-there');
-      await client.query(`create tablespace only_there location '${place}'`);
-      await client.query('create table only_there tablespace only_there as select 1 as g');
-      await client.query('checkpoint');
-    });
-    assert.equal(linksOf(old).length, 2);
-    await next.server.query(`update ballast set t = 'new' where g % 5 = 0`);
-    const wall = Date.now();
-    old.worker.start();
-    const { msg, fields } = await old.worker.untilDecision('rejoined', wall, 60_000);
-    assert.match(`${msg} ${JSON.stringify(fields)}`, /rewound with pg_rewind/);
-    await assertWhole(old, next);
-  });
+  step(
+    'a rewind keeps the location of a tablespace, and removes one that only the former master had',
+    async () => {
+      const { old, next } = await deposedMaster(three, async (client) => {
+        await client.query(`update ballast set t = 'old' where g % 3 = 0`);
+        const place = freshFolder(three.cluster.folder, 'only-there');
+        await client.query(`create tablespace only_there location '${place}'`);
+        await client.query('create table only_there tablespace only_there as select 1 as g');
+        await client.query('checkpoint');
+      });
+      assert.equal(linksOf(old).length, 2);
+      await next.server.query(`update ballast set t = 'new' where g % 5 = 0`);
+      const wall = Date.now();
+      old.worker.start();
+      const { msg, fields } = await old.worker.untilDecision('rejoined', wall, 60_000);
+      assert.match(`${msg} ${JSON.stringify(fields)}`, /rewound with pg_rewind/);
+      await assertMatchesMaster(old, next);
+    },
+  );
 
-  step('of a copy that replaces a node stays where that node had it', async () => {
+  step('a fresh copy keeps the tablespace location of the node that it replaces', async () => {
     const master = await three.master();
     const [node] = three.cluster.nodes.filter(({ name }) => name !== master.name);
     assert.ok(node !== undefined);
@@ -87,6 +93,6 @@ describe('a tablespace', { concurrency: false, skip: why ?? false }, () => {
     const copied = await pgkeeper(['rejoin', ...own, '--copy', '--bin-directory', installation.binDirectory]);
     assert.equal(copied.code, 0, copied.err);
     node.worker.start();
-    await assertWhole(node, master);
+    await assertMatchesMaster(node, master);
   });
 });

@@ -1,4 +1,7 @@
-/** Servers that let the role of the workers in over TLS only: sessions of workers, replication and indirect polling, then a failover. */
+/**
+ * Servers that accept the workers' role only over TLS. Covers worker sessions, replication, indirect polling
+ * and a failover.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chownSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -13,8 +16,8 @@ import { skipLoudly } from '../../support/skip.js';
 const host = '127.0.0.1';
 
 function whyNoTls(): string | null {
-  // What verifies an address looks for it among a certificate's names since then.
-  if (installation.major < 15) return 'libpq before 15 compares no addresses in certificates';
+  // libpq matches an IP address against the certificate's alternative names only since version 15.
+  if (installation.major < 15) return 'libpq before 15 does not match IP addresses in certificates';
   try {
     execFileSync('openssl', ['version'], { stdio: 'pipe' });
     return null;
@@ -25,11 +28,11 @@ function whyNoTls(): string | null {
 
 const why = whyNoTls();
 
-test('servers with TLS can be made here', (context) => {
+test('TLS can be tested on this machine', (context) => {
   if (why !== null) skipLoudly(context, why);
 });
 
-/** Signed by itself, and its own root. */
+/** Creates a self-signed certificate, which also serves as the root certificate. */
 function makeCertificate(
   folder: string,
   name: string,
@@ -43,7 +46,7 @@ function makeCertificate(
   return { certificate, key };
 }
 
-describe('nodes that take TLS only', { concurrency: false, skip: why ?? false }, () => {
+describe('nodes that accept only TLS', { concurrency: false, skip: why ?? false }, () => {
   const folder = makeTestFolder();
   let three: FailoverCluster;
 
@@ -71,7 +74,7 @@ describe('nodes that take TLS only', { concurrency: false, skip: why ?? false },
 
   const step = stepsOn(() => three);
 
-  /** Every session of the workers' role that came over the network, WAL senders too; the names are what they call themselves. */
+  /** Asserts that every TCP session of the workers' role uses TLS, including the WAL senders. */
   async function assertEncrypted(master: TestNode): Promise<void> {
     for (const { name, server } of three.cluster.nodes) {
       const rows = await server.query<{ application: string; ssl: boolean }>(
@@ -81,9 +84,9 @@ describe('nodes that take TLS only', { concurrency: false, skip: why ?? false },
       );
       assert.ok(rows.length > 0, `the workers have sessions on ${name}`);
       const plain = rows.filter(({ ssl }) => !ssl);
-      assert.deepEqual(plain, [], `plain sessions on ${name}`);
+      assert.deepEqual(plain, [], `unencrypted sessions on ${name}`);
       const streams = rows.filter(({ application }) => /^n[123]$/.test(application));
-      assert.equal(streams.length, name === master.name ? 2 : 0, `who streams from ${name}`);
+      assert.equal(streams.length, name === master.name ? 2 : 0, `standbys streaming from ${name}`);
     }
   }
 
@@ -95,10 +98,10 @@ describe('nodes that take TLS only', { concurrency: false, skip: why ?? false },
     return row?.sees;
   };
 
-  step('workers, replication and polling are encrypted, and nothing plain is let in', async () => {
+  step('workers, replication and polling use TLS, and unencrypted connections are rejected', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
-    // Each ends its stream once before that.
+    // Each standby reconnects once when it switches to its slot.
     await three.untilStreamingBySlot();
     await assertEncrypted(master);
     await assert.rejects(master.server.connect(keeperRole), /no encryption/);
@@ -110,14 +113,14 @@ describe('nodes that take TLS only', { concurrency: false, skip: why ?? false },
     assert.equal(await polls(from, withKeywords(to, { sslrootcert: certificate })), false);
   });
 
-  step('a failover and the way back are so, too, and lose nothing', async () => {
+  step('failover and rejoin work over TLS and lose nothing', async () => {
     const old = await three.master();
     const since = performance.now();
     const next = await three.crash(old);
     await three.untilAllVote(next.name);
     await three.assertNothingLost(next);
     three.assertNoOverlap(since);
-    await until('sessions of before are gone', async () => {
+    await until('exactly two standbys stream', async () => {
       const rows = await next.server.query(`select from pg_stat_replication where state = 'streaming'`);
       return rows.length === 2;
     });

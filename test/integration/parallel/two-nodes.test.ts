@@ -1,4 +1,4 @@
-/** Two nodes and nobody else, on real servers: what quorum = auto does and says of itself, and what strict refuses to do. */
+/** Two real servers without a witness: what quorum = auto does and reports, and what strict refuses to do. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -71,14 +71,14 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
       ] as const)
         assert.match((await pgkeeper([command, ...on])).out, text, `${command} on ${node.name}`);
     }
-    await until('the events say so', async () => {
+    await until('the two-nodes event is stored', async () => {
       const rows = await master.server.query(`select from pgkeeper.events where code = 'two-nodes'`);
       return rows.length > 0;
     });
   });
 
   step(
-    'the standby is lost: the master goes on asynchronously after T, and is synchronous again by itself',
+    'the master degrades T after losing its standby, and is synchronous again when it returns',
     async () => {
       const master = await two.master();
       const standby = other(master);
@@ -86,8 +86,11 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
       const [wall, since] = [Date.now(), performance.now()];
       await losePower(standby);
       await master.worker.untilDecision('went-async', wall);
-      // Its time runs from the last look that it answered, which may be a heartbeat older than the loss.
-      assert.ok(performance.now() - since >= failoverTimeMs - keepaliveMs, 'a standby is given its time');
+      // T counts from the last answered poll, which can be one heartbeat before the loss.
+      assert.ok(
+        performance.now() - since >= failoverTimeMs - keepaliveMs,
+        'the master waited T for the standby',
+      );
       await two.untilWriting();
       assert.equal((await registryOf(master)).syncNeeded, 0);
       await assert.rejects(
@@ -95,7 +98,8 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
         /does not stream, and with a third voter the master would need its vote/,
       );
       await bringBack(standby);
-      // Its server is too young to vote at first, and is waited for: with a third voter the master would need that vote.
+      // add_witness waits until the restarted standby may vote. With a third voter, the master would need
+      // that vote.
       await assert.rejects(
         master.server.query(`select pgkeeper.add_witness('w1', 'host=127.0.0.1 port=1')`),
         /the server does not answer/,
@@ -109,7 +113,7 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
   );
 
   step(
-    'the master is lost: fencing_command first, then the standby is promoted, T after the last sign of life',
+    'T after the last contact with a lost master, fencing_command runs and the standby is promoted',
     async () => {
       const old = await two.master();
       const next = other(old);
@@ -121,7 +125,7 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
       const first = two.writer.firstSince(since, old.name);
       assert.ok(
         (first?.at ?? 0) - since >= failoverTimeMs - keepaliveMs,
-        'not at once: a refused connection may be a cut link',
+        'the standby waited T, because a refused connection may be a network fault',
       );
       const promoting = await next.worker.untilDecision('promoting', wall);
       const ran = fenced().map((line) => line.split(' '));
@@ -138,24 +142,21 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
     },
   );
 
-  step(
-    'only its server crashes: its worker starts it again, and one of the two is master with everything',
-    async () => {
-      const old = await two.master();
-      await two.untilAllVote(old.name);
-      const { epoch } = await registryOf(old);
-      const since = performance.now();
-      old.server.kill();
-      await until('a client writes again', () => two.writer.firstSince(since + 500), 60_000);
-      const master = await two.master();
-      await two.cluster.untilSettled(master.name);
-      assert.ok((await registryOf(master)).epoch > epoch, 'it was no master in between');
-      await two.assertNothingLost(master);
-      two.assertNoOverlap(since);
-    },
-  );
+  step("if only the master's server crashes, its worker restarts it and no commit is lost", async () => {
+    const old = await two.master();
+    await two.untilAllVote(old.name);
+    const { epoch } = await registryOf(old);
+    const since = performance.now();
+    old.server.kill();
+    await until('a client writes again', () => two.writer.firstSince(since + 500), 60_000);
+    const master = await two.master();
+    await two.cluster.untilSettled(master.name);
+    assert.ok((await registryOf(master)).epoch > epoch, 'an election took place');
+    await two.assertNothingLost(master);
+    two.assertNoOverlap(since);
+  });
 
-  step('a fencing_command that fails stops the promotion for as long as it does', async () => {
+  step('the standby is not promoted while fencing_command fails', async () => {
     const old = await two.master();
     const next = other(old);
     await two.untilAllVote(old.name);
@@ -166,7 +167,7 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
     await delay(2 * failoverTimeMs);
     assert.ok(!reasonsOf(next, wall).includes('promoting'));
     assert.equal(await inRecovery(next), true);
-    assert.equal(two.writer.firstSince(since, old.name), null, 'nobody took a write');
+    assert.equal(two.writer.firstSince(since, old.name), null, 'no node accepted a write');
     rmSync(file('broken'));
     assert.equal((await two.untilTakenOver(old, since)).name, next.name);
     await bringBack(old);
@@ -192,7 +193,7 @@ describe('two nodes, quorum = strict', { concurrency: false }, () => {
 
   const step = stepsOn(() => two);
 
-  step('check and status say what strict costs', async () => {
+  step('check and status warn that strict allows no failover with two nodes', async () => {
     const on = ['-d', two.node('n1').server.conninfo()];
     assert.match(
       (await pgkeeper(['status', ...on])).out,
@@ -204,7 +205,7 @@ describe('two nodes, quorum = strict', { concurrency: false }, () => {
   });
 
   step(
-    'without its master the standby is never promoted, and says why; both go on when it is back',
+    'the standby is not promoted while the master is down and says why, and both recover afterwards',
     async () => {
       const [old, standby] = [two.node('n1'), two.node('n2')];
       await two.untilAllVote('n1');
@@ -225,18 +226,21 @@ describe('two nodes, quorum = strict', { concurrency: false }, () => {
     },
   );
 
-  step('without its standby the master takes no writes, and goes on by itself when it is back', async () => {
+  step('the master accepts no writes while the standby is down, and recovers when it returns', async () => {
     const master = await two.master();
     const standby = two.node(master.name === 'n1' ? 'n2' : 'n1');
     await two.untilAllVote(master.name);
     const wall = Date.now();
     await losePower(standby);
     await master.worker.untilDecision('lease-lapsed', wall);
-    await until('it is a standby', async () => (await inRecovery(master)) === true, 60_000);
+    await until('the master has become a standby', async () => (await inRecovery(master)) === true, 60_000);
     const since = performance.now();
     await delay(2 * failoverTimeMs);
-    assert.equal(two.writer.firstSince(since), null, 'nobody took a write');
-    assert.ok(!reasonsOf(master, wall).includes('went-async'), 'sync is not weakened without a majority');
+    assert.equal(two.writer.firstSince(since), null, 'no node accepted a write');
+    assert.ok(
+      !reasonsOf(master, wall).includes('went-async'),
+      'the master does not degrade without a majority',
+    );
     await bringBack(standby);
     await two.untilWriting();
     const next = await two.master();
@@ -245,7 +249,7 @@ describe('two nodes, quorum = strict', { concurrency: false }, () => {
   });
 });
 
-describe('three nodes, two of them gone', { concurrency: false }, () => {
+describe('three nodes, two of them lost', { concurrency: false }, () => {
   let three: FailoverCluster;
 
   before(async () => {
@@ -262,13 +266,13 @@ describe('three nodes, two of them gone', { concurrency: false }, () => {
 
   const step = stepsOn(() => three);
 
-  /** Loses all but `left`, and watches it do nothing unsafe for longer than any of its times. */
-  async function leaveAlone(left: TestNode): Promise<void> {
+  /** Powers off every node but `left`, and checks that it does nothing unsafe for longer than any timeout. */
+  async function loseAllBut(left: TestNode): Promise<void> {
     const gone = three.cluster.nodes.filter(({ name }) => name !== left.name);
     const wall = Date.now();
     await Promise.all(gone.map(losePower));
     await until(
-      'it is a standby that is alone',
+      'the remaining node is a standby without a master',
       async () => {
         const [row] = await left.server.query<{ state: string }>(
           'select state from pgkeeper.status where name = $1 and pg_is_in_recovery()',
@@ -281,8 +285,8 @@ describe('three nodes, two of them gone', { concurrency: false }, () => {
     const since = performance.now();
     const { epoch } = await registryOf(left);
     await delay(2 * failoverTimeMs);
-    assert.equal(await inRecovery(left), true, 'it stays read-only');
-    assert.equal(three.writer.firstSince(since), null, 'nobody took a write');
+    assert.equal(await inRecovery(left), true, 'the remaining node stays read-only');
+    assert.equal(three.writer.firstSince(since), null, 'no node accepted a write');
     assert.equal((await registryOf(left)).epoch, epoch);
     const reasons = reasonsOf(left, wall);
     assert.ok(!reasons.includes('promoting') && !reasons.includes('went-async'), reasons.join());
@@ -294,7 +298,7 @@ describe('three nodes, two of them gone', { concurrency: false }, () => {
       assert.match(explained.out, new RegExp(`${name}: not promoted, cannot be reached`));
       assert.match(status.out, new RegExp(`^! ${name} cannot be reached from here`, 'm'));
     }
-    // One more is a majority; with all servers that hold the last commits it takes writes again.
+    // A second node makes a majority. Writes resume once the servers with the last commits are back.
     for (const node of gone) await bringBack(node);
     await three.untilWriting();
     const master = await three.master();
@@ -303,15 +307,15 @@ describe('three nodes, two of them gone', { concurrency: false }, () => {
     await three.untilAllVote(master.name);
   }
 
-  step('the master is left: it holds its commits, becomes a standby, and stays one', async () => {
+  step('a remaining master blocks commits, becomes a standby, and stays one', async () => {
     await three.untilAllVote('n1');
-    await leaveAlone(three.node('n1'));
+    await loseAllBut(three.node('n1'));
   });
 
-  step('a standby is left: it stays a standby', async () => {
+  step('a remaining standby stays a standby', async () => {
     const master = await three.master();
     const left = three.cluster.nodes.find(({ name }) => name !== master.name);
     assert.ok(left !== undefined);
-    await leaveAlone(left);
+    await loseAllBut(left);
   });
 });

@@ -1,4 +1,7 @@
-/** Two nodes and a witness: all rules strict. The witness is an ordinary server that may serve other clusters as well. */
+/**
+ * Two nodes and a witness, so the majority rules apply in full. The witness is an ordinary server that can
+ * serve other clusters too.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { makeServers } from '../../../src/testbed/cluster.js';
@@ -42,7 +45,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     await witness.server.query(`revoke pg_monitor from ${witnessRole}`);
     const blind = await pgkeeper(['add-witness', 'w', witness.conninfo, ...(await on())]);
     assert.match(blind.err, /may not see since when the server runs[\s\S]*GRANT pg_monitor/);
-    assert.doesNotMatch(blind.err, /grants\.sql/, 'those are for the servers of the cluster');
+    assert.doesNotMatch(blind.err, /grants\.sql/, 'grants.sql is for nodes, not for witnesses');
     await witness.server.query(
       `grant pg_monitor to ${witnessRole}; revoke create on database postgres from ${witnessRole}`,
     );
@@ -60,7 +63,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
   });
 
   step(
-    'a witness gets a vote and the row, status and check know it, and the warning of two nodes ends',
+    'a new witness votes, stores the cluster state, shows in status and check, and ends the two-node warning',
     async () => {
       const added = await pgkeeper([
         'add-witness',
@@ -94,7 +97,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     },
   );
 
-  step('with its vote a crashed master is replaced, nothing is lost, and it comes back', async () => {
+  step("the witness's vote allows a failover without loss, and the old master rejoins", async () => {
     const old = await two.master();
     const since = performance.now();
     const next = await two.crash(old);
@@ -104,7 +107,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     await two.untilAllVote(next.name);
   });
 
-  step('a witness that restarts or is gone changes nothing, and its vote is held again', async () => {
+  step('a restart of the witness causes no election, and the master regains its vote', async () => {
     const master = await two.master();
     const { epoch } = await registryOf(master);
     await witness.server.stop();
@@ -115,51 +118,48 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     assert.equal((await registryOf(master)).epoch, epoch);
   });
 
-  step(
-    'what only the lost master acknowledged is known to the witness: nobody is promoted without it',
-    async () => {
-      const master = await two.master();
-      const other = two.cluster.nodes.find(({ name }) => name !== master.name);
-      assert.ok(other !== undefined);
-      await other.worker.kill();
-      other.server.kill();
-      await master.worker.untilDecision('went-async');
-      await two.untilWriting();
-      await until('the witness keeps the newest row', async () => {
-        const [kept] = await witness.kept();
-        const [row] = await master.server.query<{ version: string }>(
-          'select version from pgkeeper.cluster_state',
-        );
-        return kept?.version === row?.version;
-      });
-      const wall = Date.now();
-      await master.worker.kill();
-      master.server.kill();
-      await other.server.start();
-      other.worker.start();
-      const blocked = await other.worker.untilDecision('election-blocked', wall, 90_000);
-      assert.match(blocked.msg, new RegExp(`waiting for ${master.name}`));
-      const [row] = await other.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
-      assertSafe(row?.standby === true, `${other.name} was promoted without the commits of ${master.name}`);
-      const there = ['-d', other.server.conninfo()];
-      const explained = await pgkeeper(['explain', ...there]);
-      assert.match(explained.out, /nobody would be promoted/);
-      assert.match(
-        explained.out,
-        new RegExp(`is degraded: only\\s+${master.name} has .* waits\\s+for\\s+${master.name}\\.`, 's'),
+  step('the witness knows that the lost master was degraded, so the standby is not promoted', async () => {
+    const master = await two.master();
+    const other = two.cluster.nodes.find(({ name }) => name !== master.name);
+    assert.ok(other !== undefined);
+    await other.worker.kill();
+    other.server.kill();
+    await master.worker.untilDecision('went-async');
+    await two.untilWriting();
+    await until('the witness has the newest cluster state', async () => {
+      const [kept] = await witness.kept();
+      const [row] = await master.server.query<{ version: string }>(
+        'select version from pgkeeper.cluster_state',
       );
-      const named = await pgkeeper(['failover', other.name, '--yes', ...there]);
-      assert.equal(named.code, 4, named.out + named.err);
-      await master.server.start();
-      master.worker.start();
-      const next = await until('somebody takes writes', () => two.cluster.master(), 60_000);
-      await two.untilWriting();
-      await two.assertNothingLost(next);
-      await two.untilAllVote(next.name);
-    },
-  );
+      return kept?.version === row?.version;
+    });
+    const wall = Date.now();
+    await master.worker.kill();
+    master.server.kill();
+    await other.server.start();
+    other.worker.start();
+    const blocked = await other.worker.untilDecision('election-blocked', wall, 90_000);
+    assert.match(blocked.msg, new RegExp(`waiting for ${master.name}`));
+    const [row] = await other.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
+    assertSafe(row?.standby === true, `${other.name} was promoted without the commits of ${master.name}`);
+    const there = ['-d', other.server.conninfo()];
+    const explained = await pgkeeper(['explain', ...there]);
+    assert.match(explained.out, /nobody would be promoted/);
+    assert.match(
+      explained.out,
+      new RegExp(`is degraded: only\\s+${master.name} has .* waits\\s+for\\s+${master.name}\\.`, 's'),
+    );
+    const named = await pgkeeper(['failover', other.name, '--yes', ...there]);
+    assert.equal(named.code, 4, named.out + named.err);
+    await master.server.start();
+    master.worker.start();
+    const next = await until('a node is master', () => two.cluster.master(), 60_000);
+    await two.untilWriting();
+    await two.assertNothingLost(next);
+    await two.untilAllVote(next.name);
+  });
 
-  step('another server in its place has no vote until it is added again', async () => {
+  step('a replaced witness server has no vote until it is added again', async () => {
     const master = await two.master();
     const wall = Date.now();
     await witness.replace();
@@ -180,7 +180,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
 
   step('one witness serves two clusters, and each has its own vote there', async () => {
     const master = await two.master();
-    // Made anew: a vote goes by the system identifier.
+    // Initialize new servers, because the vote's lock key depends on the system identifier.
     const second = await FailoverCluster.create({ nodes: 2, syncNames: 'ANY 1 (n1, n2)', makeServers });
     try {
       const { server } = second.node('n1');
