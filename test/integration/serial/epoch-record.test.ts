@@ -1,4 +1,4 @@
-/** The first act of an epoch on a real server: where in the WAL its row is written. */
+/** Where in the WAL a real server writes the first cluster state of a new epoch. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -13,18 +13,18 @@ before(async () => {
 });
 after(() => servers.remove());
 
-test('beyond all that was ever sent: a standby that was cut off still shows as having that', async () => {
+test('the epoch is written beyond all WAL ever received, which a disconnected standby may still report', async () => {
   const client = await servers.master.connect();
   try {
-    // As after a promotion that branched off 2.5 MB before the end of what was received.
+    // Simulate a promotion that forked 2.5 MB before the end of the received WAL.
     await client.query(`create schema moment;
       create table moment.received as select pg_current_wal_insert_lsn() + 2500000 as at;
       create function moment.pg_last_wal_receive_lsn() returns pg_lsn language sql as 'select at from moment.received';
       set search_path = moment, pg_catalog`);
     const session = contextOf(client);
-    const look = await runCommand(session, { kind: 'observe' }, 5000);
-    assert.ok(look.kind === 'observed' && look.observation.registry !== null);
-    const basis = look.observation.registry;
+    const poll = await runCommand(session, { kind: 'observe' }, 5000);
+    assert.ok(poll.kind === 'observed' && poll.observation.registry !== null);
+    const basis = poll.observation.registry;
     const sync = { wish: '', members: [], needed: 0, wished: 0 };
     const epoch = basis.epoch + 1;
     const answer = await runCommand(
@@ -34,7 +34,10 @@ test('beyond all that was ever sent: a standby that was cut off still shows as h
     );
     assert.ok(answer.kind === 'written');
     const { rows } = await client.query<{ at: string }>('select at::text from moment.received');
-    assert.ok(answer.lsn > parseLsn(rows[0]?.at ?? ''), 'the row lies beyond it');
+    assert.ok(
+      answer.lsn > parseLsn(rows[0]?.at ?? ''),
+      'the cluster state is written beyond the received WAL',
+    );
   } finally {
     await client.end();
   }

@@ -1,4 +1,7 @@
-/** The master of three real servers crashes, freezes, is lost with its worker: who takes over, what is lost, what comes back. */
+/**
+ * The master of three real servers crashes, hangs, or is lost with its worker. The tests check which node
+ * takes over, that no commit is lost, and that the old master rejoins.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -26,33 +29,30 @@ describe('failover of three servers with synchronous replication', { concurrency
 
   const step = stepsOn(() => three);
 
-  step(
-    'a crashed master is replaced, nothing acknowledged is lost, and it comes back as a standby by itself',
-    async () => {
-      const old = await three.master();
-      await three.untilAllVote(old.name);
-      const before = await registryOf(old);
-      const pinned = three.pin(old);
-      await until('the pinned client writes', () => pinned.acknowledged.length > 5);
-      const since = performance.now();
-      const wall = Date.now();
-      old.server.kill();
-      const next = await three.untilTakenOver(old, since);
-      assert.equal((await next.worker.untilDecision('master-ready', wall)).epoch, before.epoch + 1);
-      await three.cluster.untilSettled(next.name);
-      const [role] = await old.server.query<{ standby: boolean; marked: string | null }>(
-        `select pg_is_in_recovery() as standby, current_setting('pg_keeper.fenced', true) as marked`,
-      );
-      assert.equal(role?.standby, true);
-      assert.notEqual(role?.marked, 'on', 'the mark of the fence is gone');
-      await three.assertNothingLost(next);
-      three.assertNoOverlap(since, pinned);
-      const takenOverAt = three.writer.firstSince(since, old.name)?.at ?? since;
-      assertNoneAcknowledged(pinned.acknowledged.filter(({ at }) => at > takenOverAt));
-    },
-  );
+  step('a crashed master is replaced without loss, and rejoins as a standby automatically', async () => {
+    const old = await three.master();
+    await three.untilAllVote(old.name);
+    const before = await registryOf(old);
+    const pinned = three.pin(old);
+    await until('the pinned client writes', () => pinned.acknowledged.length > 5);
+    const since = performance.now();
+    const wall = Date.now();
+    old.server.kill();
+    const next = await three.untilTakenOver(old, since);
+    assert.equal((await next.worker.untilDecision('master-ready', wall)).epoch, before.epoch + 1);
+    await three.cluster.untilSettled(next.name);
+    const [role] = await old.server.query<{ standby: boolean; marked: string | null }>(
+      `select pg_is_in_recovery() as standby, current_setting('pg_keeper.fenced', true) as marked`,
+    );
+    assert.equal(role?.standby, true);
+    assert.notEqual(role?.marked, 'on', 'the fence is removed');
+    await three.assertNothingLost(next);
+    three.assertNoOverlap(since, pinned);
+    const takenOverAt = three.writer.firstSince(since, old.name)?.at ?? since;
+    assertNoneAcknowledged(pinned.acknowledged.filter(({ at }) => at > takenOverAt));
+  });
 
-  step('a frozen master is replaced after T, and takes no write when it wakes up', async () => {
+  step('a hung master is replaced after T, and acknowledges no write when it resumes', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
     const pinned = three.pin(old);
@@ -62,14 +62,14 @@ describe('failover of three servers with synchronous replication', { concurrency
     old.server.freeze();
     const next = await three.untilTakenOver(old, since);
     const first = three.writer.firstSince(since, old.name);
-    // T runs from its last answer, which may be a heartbeat older than the freeze.
+    // T counts from the master's last answer, which can be one heartbeat before the hang.
     const silentMs = (first?.at ?? 0) - since;
     assert.ok(
       silentMs >= failoverTimeMs - keepaliveMs,
-      `a silent master is given its time T: ${silentMs} ms`,
+      `the standbys waited T for the silent master: ${silentMs} ms`,
     );
     await delay(500);
-    // The server alone first: its worker cannot help it.
+    // Resume the server first, so that it runs without its worker.
     old.server.thaw();
     await delay(1000);
     old.worker.thaw();
@@ -89,12 +89,13 @@ describe('failover of three servers with synchronous replication', { concurrency
       )
       .then(
         () => 'done',
-        () => 'broken off',
+        () => 'aborted',
       );
     const standby = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-    // Far from the end of a WAL file: one that ends within a record that goes on in the next file follows nobody (docs/internals/gaps.md).
+    // Stay far from the end of a segment. A standby whose WAL ends inside a record that continues in the next
+    // segment cannot follow any master (docs/internals/gaps.md).
     await until(
-      'a standby is in the middle of a record, and of a file',
+      'a standby is in the middle of a record and of a segment',
       async () => {
         const [row] = await standby.server.look<{ behind: string; place: string }>(
           `select received - pg_last_wal_replay_lsn() as behind, (received - '0/0') % (16 * 1024 * 1024) as place
@@ -109,7 +110,7 @@ describe('failover of three servers with synchronous replication', { concurrency
     old.worker.killNow();
     old.server.kill();
     const next = await three.untilTakenOver(old, since);
-    assert.equal(await ended, 'broken off');
+    assert.equal(await ended, 'aborted');
     await client.end().catch(() => undefined);
     old.worker.start();
     await three.cluster.untilSettled(next.name);
@@ -118,7 +119,7 @@ describe('failover of three servers with synchronous replication', { concurrency
   });
 
   step(
-    'of two synchronous standbys the one that lags behind is not taken, though it has replayed more',
+    'the standby that has received more WAL is promoted, although the other has replayed more',
     async () => {
       const old = await three.master();
       await three.untilAllVote(old.name);
@@ -131,18 +132,18 @@ describe('failover of three servers with synchronous replication', { concurrency
       };
       const [received, replayed] = ['pg_last_wal_receive_lsn()', 'pg_last_wal_replay_lsn()'];
       await ahead.server.query('select pg_wal_replay_pause()');
-      await until('one has paused, and the other has replayed more', async () => {
+      await until('one standby has paused replay, and the other has replayed more', async () => {
         const paused = await ahead.server.query(`select where pg_get_wal_replay_pause_state() = 'paused'`);
         return paused.length > 0 && (await position(ahead, replayed)) < (await position(lagging, replayed));
       });
       const [receiver] = await lagging.server.query<{ pid: number }>('select pid from pg_stat_wal_receiver');
       assert.ok(receiver !== undefined);
       process.kill(receiver.pid, 'SIGSTOP');
-      // More than what fits into the buffers of the connection.
+      // Write more than the connection's buffers can hold.
       await old.server.query(`insert into bulk select repeat('x', 1000) from generate_series(1, 30000)`);
       await three.untilWriting();
       const lag = (await position(ahead, received)) - (await position(lagging, received));
-      assert.ok(lag > 16_000_000, `it lags by ${lag} bytes`);
+      assert.ok(lag > 16_000_000, `the standby lags by ${lag} bytes`);
       assert.ok((await position(ahead, replayed)) < (await position(lagging, replayed)));
       const since = performance.now();
       old.worker.killNow();
@@ -159,24 +160,21 @@ describe('failover of three servers with synchronous replication', { concurrency
     },
   );
 
-  step(
-    'a worker killed on any node changes nothing, and takes up its work when it is started again',
-    async () => {
-      const master = await three.master();
-      const before = await registryOf(master);
-      for (const { name, worker } of three.cluster.nodes) {
-        await worker.kill();
-        await delay(300);
-        worker.start();
-        await three.cluster.untilSettled(master.name);
-        const now = await registryOf(await three.master());
-        assert.equal(now.master, before.master, `after the worker of ${name}`);
-      }
-      await three.assertNothingLost(master);
-    },
-  );
+  step('killing and restarting the worker of any node causes no failover', async () => {
+    const master = await three.master();
+    const before = await registryOf(master);
+    for (const { name, worker } of three.cluster.nodes) {
+      await worker.kill();
+      await delay(300);
+      worker.start();
+      await three.cluster.untilSettled(master.name);
+      const now = await registryOf(await three.master());
+      assert.equal(now.master, before.master, `after restarting the worker of ${name}`);
+    }
+    await three.assertNothingLost(master);
+  });
 
-  step('a clean restart of the master by an administrator is no failure', async () => {
+  step('a clean restart of the master by an operator causes no failover', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     const wall = Date.now();
@@ -202,7 +200,7 @@ describe('failover of three servers with synchronous replication', { concurrency
     await three.assertNothingLost(master);
   });
 
-  step('servers and workers started in the wrong order find their old roles', async () => {
+  step('servers and workers that start in the wrong order keep their roles', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     for (const { worker } of three.cluster.nodes) await worker.stop();

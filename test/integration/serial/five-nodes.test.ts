@@ -1,9 +1,9 @@
-/** Five servers: the master and the one that would follow it die together. */
+/** Five servers: the master and its designated successor crash together. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FailoverCluster } from '../../support/failover-cluster.js';
 
-test('with the master and its next master dead at once, a majority of the others goes on without loss', async () => {
+test('when the master and its successor crash together, the remaining majority continues without loss', async () => {
   const five = await FailoverCluster.create({ nodes: 5, syncNames: 'ANY 2 (n1, n2, n3, n4, n5)' });
   try {
     await five.untilAllVote('n1');

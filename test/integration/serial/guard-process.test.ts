@@ -1,6 +1,7 @@
 /**
- * The guard alone, without worker and PostgreSQL: what it does with its orders, signals and a directory that moves. The
- * "server" is a process called postgres that runs in the data directory, which is how the guard knows one.
+ * The guard without a worker or PostgreSQL: how it handles orders, signals and a moved data directory. The
+ * "server" is a process named postgres that runs in the data directory, which is how the guard recognizes
+ * one.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -62,7 +63,7 @@ describe('the guard process', {
     return guard;
   }
 
-  /** The first order, as a worker gives it at the start. `inMs` from now. */
+  /** Sends the first order, as a worker does at its start. The deadline is `inMs` from now. */
   function order(guard: ChildProcess, inMs: number): void {
     const { secret } = guardMeeting(data);
     const now = performance.now();
@@ -76,7 +77,7 @@ describe('the guard process', {
     existsSync(join(directory, 'standby.signal')) &&
     readFileSync(join(directory, 'postgresql.auto.conf'), 'utf8').includes('pg_keeper.fenced');
 
-  test('a worker that dies before it could connect has armed it all the same', async () => {
+  test('the guard is armed even if the worker dies before it connects', async () => {
     const server = startServer();
     await until('the server runs', () => serverProcesses(data).length === 1);
     const guard = startGuard();
@@ -84,96 +85,105 @@ describe('the guard process', {
     guard.stdin?.end();
     await delay(500);
     assert.ok(isAlive(server));
-    await until('the server is ended', () => !isAlive(server));
-    await until('the guard leaves', () => !isAlive(guard));
+    await until('the server is killed', () => !isAlive(server));
+    await until('the guard exits', () => !isAlive(guard));
     assert.ok(isFenced(data));
   });
 
-  test('a server whose program is wrapped by another name is ended as well', async () => {
+  test('the guard also kills a server whose executable has a wrapper name', async () => {
     const server = startServer('.postgres-wrapped');
     const guard = startGuard();
     order(guard, 1000);
-    await until('the guard leaves', () => !isAlive(guard));
+    await until('the guard exits', () => !isAlive(guard));
     assert.equal(isAlive(server), false);
   });
 
-  test('its work does not need a reader of its log', async () => {
+  test('the guard works when its log pipe is closed', async () => {
     const server = startServer();
     const guard = startGuard();
     guard.stdout?.destroy();
     order(guard, 1000);
-    await until('the guard leaves', () => !isAlive(guard));
+    await until('the guard exits', () => !isAlive(guard));
     assert.equal(guard.exitCode, 0);
     assert.equal(isAlive(server), false);
     assert.ok(isFenced(data));
   });
 
-  test('a data directory that was renamed is still the one that it ends and marks', async () => {
+  test('the guard kills and fences the server after its data directory was renamed', async () => {
     const server = startServer();
     const guard = startGuard();
     order(guard, 3000);
-    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(meeting()));
+    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(socketAddress()));
     await delay(300);
     const moved = join(folder, 'moved');
     renameSync(data, moved);
     mkdirSync(data);
-    await until('the guard leaves', () => !isAlive(guard));
+    await until('the guard exits', () => !isAlive(guard));
     assert.equal(isAlive(server), false);
     assert.ok(isFenced(moved));
     assert.equal(existsSync(join(data, 'standby.signal')), false);
   });
 
-  test('a data directory that was deleted keeps neither the server nor the guard', async () => {
+  test('the guard kills the server and exits after the data directory was deleted', async () => {
     const server = startServer();
     const guard = startGuard();
     order(guard, 2000);
-    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(meeting()));
+    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(socketAddress()));
     await delay(300);
     rmSync(data, { recursive: true });
-    await until('the guard leaves', () => !isAlive(guard));
+    await until('the guard exits', () => !isAlive(guard));
     assert.equal(isAlive(server), false);
   });
 
-  /** What XFS does after an error of its log: not even the directory can be looked at, and its processes live on. */
-  test('a file system that shut itself down under the server does not hide it', async (t) => {
+  /**
+   * XFS shuts down after a log error. Even stat() on the directory then fails, but the processes keep
+   * running.
+   */
+  test('the guard finds the server on a file system that has shut down', async (t) => {
     const run = (command: string, ...args: readonly string[]) => spawnSync(command, args).status === 0;
     const image = join(folder, 'disk');
     writeFileSync(image, '');
     truncateSync(image, 320 * 1024 * 1024);
     if (!run('mkfs.xfs', '-q', image) || !run('mount', '-o', 'loop', image, data))
-      return t.skip('it takes root, mkfs.xfs (xfsprogs) and a kernel with XFS');
+      return t.skip('needs root, mkfs.xfs (xfsprogs) and a kernel with XFS');
     try {
       const server = startServer();
       const guard = startGuard();
       order(guard, 2000);
-      await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(meeting()));
+      await until('the guard listens', () =>
+        readFileSync('/proc/net/unix', 'utf8').includes(socketAddress()),
+      );
       await delay(300);
       assert.ok(run('xfs_io', '-x', '-c', 'shutdown', data));
       assert.throws(() => statSync(data), /EIO/);
-      assert.equal(serverProcesses(data).length, 1, 'seen by who never saw the directory before');
-      await until('the server is ended', () => !isAlive(server));
-      await until('the guard leaves', () => !isAlive(guard));
+      assert.equal(
+        serverProcesses(data).length,
+        1,
+        'a process that never read the directory still finds the server',
+      );
+      await until('the server is killed', () => !isAlive(server));
+      await until('the guard exits', () => !isAlive(guard));
     } finally {
       for (const child of children) child.kill('SIGKILL');
-      await until('the disk can be given back', () => run('umount', data));
+      await until('the disk is unmounted', () => run('umount', data));
     }
   });
 
-  test('signals do not end it beside a server; SIGTERM does when the server is gone', async () => {
+  test('the guard survives signals while the server runs, and obeys SIGTERM once the server has exited', async () => {
     const server = startServer();
     const guard = startGuard();
     order(guard, 60_000);
-    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(meeting()));
+    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(socketAddress()));
     for (const signal of ['SIGINT', 'SIGHUP', 'SIGTERM'] as const) guard.kill(signal);
     await delay(1500);
     assert.ok(isAlive(guard));
     server.kill('SIGTERM');
-    await until('the guard leaves', () => !isAlive(guard), 5000);
-    assert.equal(isFenced(data), false, 'the server was stopped by somebody, within its time');
+    await until('the guard exits', () => !isAlive(guard), 5000);
+    assert.equal(isFenced(data), false, 'a server that stopped before the deadline is not fenced');
   });
 
-  /** As /proc/net/unix shows the place where it listens. */
-  function meeting(): string {
+  /** Returns the guard's socket address as /proc/net/unix shows it. */
+  function socketAddress(): string {
     return guardMeeting(data).socket.replace('\0', '@');
   }
 });

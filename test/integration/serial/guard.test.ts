@@ -1,4 +1,7 @@
-/** A master whose worker cannot act: the guard ends the server when the lease runs out, and the others go on. */
+/**
+ * If a master's worker cannot act, the guard kills the server when the lease expires, and another node takes
+ * over.
+ */
 import assert from 'node:assert/strict';
 
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -12,7 +15,7 @@ import { guardsOf, killGuards } from '../../support/guards.js';
 import { everything } from '../../support/part.js';
 import { RemovableProgram } from '../../support/removable-program.js';
 
-/** Levels of what `pgkeeper check` says of the guard, asked on that node. */
+/** Runs `pgkeeper check` on the node, and returns the levels of its findings about the guard. */
 async function guardFinding(node: TestNode): Promise<readonly string[]> {
   const { dataDirectory } = node.server;
   const { out } = await pgkeeper(['check', '--json', '-D', dataDirectory, '-d', node.server.conninfo()]);
@@ -20,7 +23,7 @@ async function guardFinding(node: TestNode): Promise<readonly string[]> {
   return findings.filter(({ topic }) => topic === 'guard').map(({ level }) => level);
 }
 
-describe('the guard beside a master', {
+describe('the guard of a master', {
   concurrency: false,
   skip: process.platform === 'linux' ? false : 'the guard needs Linux',
 }, () => {
@@ -46,13 +49,13 @@ describe('the guard beside a master', {
     if (everything) step(...args);
   };
 
-  step('there is one for the master, and one for each standby before it is needed', async () => {
+  step('the master and every standby have a guard', async () => {
     await three.untilAllVote('n1');
     for (const node of three.cluster.nodes)
       await until(`the guard of ${node.name} runs`, () => guardsOf(node).length === 1);
   });
 
-  step('a worker that is started again in time finds its guard, and nothing happens', async () => {
+  step('a killed worker that restarts in time reuses its guard, and no failover happens', async () => {
     const master = await three.master();
     const [guard] = guardsOf(master);
     await master.worker.kill();
@@ -63,23 +66,26 @@ describe('the guard beside a master', {
     assert.equal((await three.master()).name, master.name);
   });
 
-  step('a worker killed for good: its server is ended, another one takes over, nothing is lost', async () => {
-    const old = await three.master();
-    await three.untilAllVote(old.name);
-    const pinned = three.pin(old);
-    await until('the pinned client writes', () => pinned.acknowledged.length > 5);
-    const since = performance.now();
-    await old.worker.kill();
-    const next = await three.untilTakenOver(old, since);
-    assert.equal(old.server.isRunning(), false);
-    three.assertNoOverlap(since, pinned);
-    await three.assertNothingLost(next);
-    old.worker.start();
-    await three.untilAllVote(next.name);
-  });
+  step(
+    'if the worker is killed and stays down, the guard kills the server and failover loses nothing',
+    async () => {
+      const old = await three.master();
+      await three.untilAllVote(old.name);
+      const pinned = three.pin(old);
+      await until('the pinned client writes', () => pinned.acknowledged.length > 5);
+      const since = performance.now();
+      await old.worker.kill();
+      const next = await three.untilTakenOver(old, since);
+      assert.equal(old.server.isRunning(), false);
+      three.assertNoOverlap(since, pinned);
+      await three.assertNothingLost(next);
+      old.worker.start();
+      await three.untilAllVote(next.name);
+    },
+  );
 
   step(
-    'a worker that hangs: the same, and it brings its server back as a standby when it goes on',
+    'if the worker hangs, another node takes over, and the worker rejoins its server when it resumes',
     async () => {
       const old = await three.master();
       await three.untilAllVote(old.name);
@@ -100,10 +106,10 @@ describe('the guard beside a master', {
     const [guard] = guardsOf(master);
     assert.ok(guard !== undefined);
     process.kill(guard, 'SIGKILL');
-    await until('there is another guard', () => guardsOf(master).some((pid) => pid !== guard));
+    await until('a new guard runs', () => guardsOf(master).some((pid) => pid !== guard));
   });
 
-  step('a worker that is stopped and started again finds its guard, and nothing happens', async () => {
+  step('a worker that is stopped and restarted reuses its guard, and no failover happens', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     const guards = guardsOf(master);
@@ -118,26 +124,29 @@ describe('the guard beside a master', {
     assert.equal(master.worker.decisions(at).filter(({ reason }) => reason === 'server-lost').length, 0);
   });
 
-  longStep('a worker that is stopped and stays away: its server is ended, another takes over', async () => {
-    const old = await three.master();
-    await three.untilAllVote(old.name);
-    const pinned = three.pin(old);
-    await until('the pinned client writes', () => pinned.acknowledged.length > 5);
-    const since = performance.now();
-    assert.equal(await old.worker.stop(), 0);
-    await delay(leaseTtlMs / 2);
-    assert.equal(old.server.isRunning(), true, 'not before the lease is over');
-    const next = await three.untilTakenOver(old, since);
-    assert.equal(old.server.isRunning(), false);
-    assert.ok(performance.now() - since > leaseTtlMs / 2);
-    three.assertNoOverlap(since, pinned);
-    await three.assertNothingLost(next);
-    await until('the guard is gone', () => guardsOf(old).length === 0);
-    old.worker.start();
-    await three.untilAllVote(next.name);
-  });
+  longStep(
+    'if the worker is stopped and stays down, the guard kills the server and another node takes over',
+    async () => {
+      const old = await three.master();
+      await three.untilAllVote(old.name);
+      const pinned = three.pin(old);
+      await until('the pinned client writes', () => pinned.acknowledged.length > 5);
+      const since = performance.now();
+      assert.equal(await old.worker.stop(), 0);
+      await delay(leaseTtlMs / 2);
+      assert.equal(old.server.isRunning(), true, 'the server runs until the lease expires');
+      const next = await three.untilTakenOver(old, since);
+      assert.equal(old.server.isRunning(), false);
+      assert.ok(performance.now() - since > leaseTtlMs / 2);
+      three.assertNoOverlap(since, pinned);
+      await three.assertNothingLost(next);
+      await until('the guard is gone', () => guardsOf(old).length === 0);
+      old.worker.start();
+      await three.untilAllVote(next.name);
+    },
+  );
 
-  step('a worker killed as soon as its server is promoted has armed its guard before', async () => {
+  step('the guard is already armed when the worker is killed right after a promotion', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
     const others = three.cluster.nodes.filter(({ name }) => name !== old.name);
@@ -150,7 +159,7 @@ describe('the guard beside a master', {
       1,
     );
     promoting.worker.killNow();
-    await until('its server is ended', () => !promoting.server.isRunning(), 30_000, 5);
+    await until('the promoted server is killed', () => !promoting.server.isRunning(), 30_000, 5);
     promoting.worker.start();
     await three.untilWriting();
     const next = await three.master();
@@ -158,7 +167,7 @@ describe('the guard beside a master', {
     await three.untilAllVote(next.name);
   });
 
-  step('a worker that is stopped beside a standby leaves its server alone', async () => {
+  step('stopping the worker of a standby leaves the server running', async () => {
     const master = await three.master();
     const standby = three.cluster.nodes.find(({ name }) => name !== master.name);
     assert.ok(standby !== undefined);
@@ -174,7 +183,7 @@ describe('the guard beside a master', {
     await three.untilAllVote(master.name);
   });
 
-  step('worker and guard killed at once: the next worker brings another guard', async () => {
+  step('if worker and guard are killed together, the next worker starts a new guard', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     for (const pid of guardsOf(master)) process.kill(pid, 'SIGKILL');
@@ -186,52 +195,52 @@ describe('the guard beside a master', {
     assert.equal((await three.master()).name, master.name);
   });
 
-  step('the guard is as hard to kill by the system as its worker', async () => {
+  step('the guard inherits the oom_score_adj of its worker', async () => {
     const master = await three.master();
     const [guard] = guardsOf(master);
     assert.ok(guard !== undefined && master.worker.pid !== null);
-    // Higher than before needs no privilege.
+    // Raising the value needs no privilege.
     writeFileSync(`/proc/${master.worker.pid}/oom_score_adj`, '123');
     process.kill(guard, 'SIGKILL');
-    const [next] = await until('there is another guard', () => {
+    const [next] = await until('a new guard runs', () => {
       const found = guardsOf(master).filter((pid) => pid !== guard);
       return found.length > 0 ? found : undefined;
     });
     assert.equal(readFileSync(`/proc/${next}/oom_score_adj`, 'utf8').trim(), '123');
   });
 
-  longStep('a program that was removed under its workers still ends the server of a dead one', async () => {
+  longStep('the guard still kills the server after the pgkeeper program was removed from disk', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
-    await until('it has a guard', () => guardsOf(old).length === 1);
+    await until('the master has a guard', () => guardsOf(old).length === 1);
     removable.remove();
-    // A standby has a guard ahead of time, which would go on after its promotion.
+    // Kill the standbys' guards, which would otherwise keep running after a promotion.
     for (const node of three.cluster.nodes) if (node !== old) killGuards(node);
     const since = performance.now();
     await old.worker.kill();
     const next = await three.untilTakenOver(old, since);
     assert.equal(old.server.isRunning(), false);
     await three.assertNothingLost(next);
-    // The new master cannot start a guard: it goes on, and says so.
-    await until('it says that it has no guard', () =>
+    // The new master cannot start a guard. It keeps running and logs a warning.
+    await until('the worker logs that it has no guard', () =>
       readFileSync(next.worker.logPath, 'utf8').includes('this master has no guard'),
     );
     assert.equal((await three.master()).name, next.name);
     assert.deepEqual(await guardFinding(next), ['warning']);
     removable.bring();
-    await until('it has a guard again', () => guardsOf(next).length === 1);
+    await until('the new master has a guard again', () => guardsOf(next).length === 1);
     assert.deepEqual(await guardFinding(next), ['ok']);
     old.worker.start();
     await three.untilAllVote(next.name);
-    assert.deepEqual(await guardFinding(old), [], 'nothing is said of a server that is not the master');
+    assert.deepEqual(await guardFinding(old), [], 'check reports nothing about the guard of a standby');
   });
 
-  step('when the registry is taken away the guard goes, and every server stays', async () => {
+  step('after the registry is dropped, the guard exits and every server keeps running', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
     const { code, err } = await pgkeeper(['migrate', '--down', '-d', master.server.conninfo()]);
     assert.equal(code, 0, err);
-    await until('the guard has nothing to do', () =>
+    await until('the worker logs that its node was removed', () =>
       readFileSync(master.worker.logPath, 'utf8').includes('"reason":"removed"'),
     );
     for (const { worker } of three.cluster.nodes) assert.equal(await worker.stop(), 0);
@@ -243,8 +252,10 @@ describe('the guard beside a master', {
   });
 });
 
-describe('a cluster of one', { skip: process.platform === 'linux' ? false : 'the guard needs Linux' }, () => {
-  test('is not ended when its worker is killed, since nobody else can be master', async () => {
+describe('a single-node cluster', {
+  skip: process.platform === 'linux' ? false : 'the guard needs Linux',
+}, () => {
+  test('keeps running when its worker is killed, because no other node can become master', async () => {
     const one = await FailoverCluster.create({ nodes: 1 });
     try {
       await one.node('n1').worker.kill();

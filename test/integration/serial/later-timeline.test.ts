@@ -1,4 +1,4 @@
-/** Standbys that do not start again: which of the later timelines they know are their own. */
+/** Standbys that fail to restart: which of the later timelines in their pg_wal they must keep. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -11,7 +11,7 @@ import { until } from '../../../src/testbed/until.js';
 import { installation } from '../../support/failover-cluster.js';
 import { SafetyViolation } from '../../support/safety.js';
 
-/** n1, and n2 and n3 that stream from it. */
+/** The master n1 and its standbys n2 and n3. */
 class ThreeServers {
   readonly #folder = makeTestFolder();
   readonly #servers: TestServer[] = [];
@@ -26,7 +26,7 @@ class ThreeServers {
       await standby.becomeStandbyOf(first, 'postgres');
       await standby.start();
     }
-    await until('both stream', async () => (await this.streaming(first)) === 2);
+    await until('both standbys stream', async () => (await this.streaming(first)) === 2);
   }
 
   async #add(name: string): Promise<TestServer> {
@@ -65,11 +65,11 @@ describe('a standby that was killed soon after its master changed', { concurrenc
   before(() => servers.create());
   after(() => servers.remove());
 
-  test('keeps the timeline that it has acknowledged rows on, whatever else keeps it from starting', async () => {
+  test('keeps the timeline on which it acknowledged commits, even after a failed start', async () => {
     const [first, second, third] = servers.all;
     await first.query('create table rows (id int)');
     await first.query('checkpoint');
-    await until('they have it', async () => {
+    await until('both standbys have replayed the table', async () => {
       const rows = await first.query(
         'select from pg_stat_replication where replay_lsn >= pg_current_wal_flush_lsn()',
       );
@@ -80,11 +80,11 @@ describe('a standby that was killed soon after its master changed', { concurrenc
     await third.follow(second);
     await second.query(`alter system set synchronous_standby_names = 'n3'`);
     await second.query('select pg_reload_conf()');
-    await until('it streams', async () => (await servers.streaming(second)) === 1);
+    await until('n3 streams from n2', async () => (await servers.streaming(second)) === 1);
     await second.query('insert into rows select generate_series(1, 1000)');
     third.kill();
-    await until('it is dead', () => !third.isRunning());
-    // As after a start that failed because the port was taken, say.
+    await until('n3 has exited', () => !third.isRunning());
+    // This runs after any failed start, for example when the port was in use.
     assert.equal(setLaterTimelinesAside(third.dataDirectory), null);
     await bareControl(() => third.dataDirectory).start(60_000, 'standby');
     await until('it has the rows', async () => {
@@ -96,25 +96,25 @@ describe('a standby that was killed soon after its master changed', { concurrenc
   });
 });
 
-describe('a standby with the history file of a master that branched off before', {
+describe('a standby with the history file of a timeline that forked before its position', {
   concurrency: false,
 }, () => {
   const servers = new ThreeServers();
   before(() => servers.create());
   after(() => servers.remove());
 
-  test('is started all the same, on its own timeline', async () => {
+  test('is still started, on its own timeline', async () => {
     const [first, second, third] = servers.all;
     await second.query('select pg_promote()');
     await first.query('create table more as select generate_series(1, 10000) as g');
-    await until('the third has it', async () => {
+    await until('n3 has the table', async () => {
       const rows = await third.query<{ has: boolean }>(`select to_regclass('more') is not null as has`);
       return rows[0]?.has === true;
     });
-    // Not until it streams: it cannot.
+    // Do not wait for n3 to stream: it is past the fork and cannot.
     await third.query(`alter system set primary_conninfo = '${second.conninfo()} application_name=n3'`);
     await third.query('select pg_reload_conf()');
-    await until('it has the history file', async () => {
+    await until('n3 has the history file', async () => {
       const rows = await third.query(`select from pg_ls_waldir() where name = '00000002.history'`);
       return rows.length === 1;
     });

@@ -1,4 +1,6 @@
-/** A master that dies of its disk must be replaced, though nothing can be written there any more. */
+/**
+ * A master that crashes from a disk failure must be replaced, although its worker cannot write to that disk.
+ */
 import { spawnSync } from 'node:child_process';
 import { renameSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -11,7 +13,7 @@ import { everything } from '../../support/part.js';
 const mount = (...args: readonly string[]) => spawnSync('mount', args).status === 0;
 
 for (const [mode, syncNames] of everything ? syncModes : syncModes.slice(0, 1)) {
-  describe(`a disk that is lost to its master, ${mode}`, { concurrency: false }, () => {
+  describe(`the master loses its disk, ${mode}`, { concurrency: false }, () => {
     let three: FailoverCluster;
     before(async () => {
       three = await FailoverCluster.create({ nodes: 3, syncNames });
@@ -19,8 +21,8 @@ for (const [mode, syncNames] of everything ? syncModes : syncModes.slice(0, 1)) 
     after(() => three.remove());
 
     async function untilReplaced(old: TestNode, since: number): Promise<void> {
-      const isThere = () => three.writer.firstSince(since, old.name);
-      await until('another server takes writes', isThere, 10 * failoverTimeMs);
+      const firstWrite = () => three.writer.firstSince(since, old.name);
+      await until('another server accepts writes', firstWrite, 10 * failoverTimeMs);
     }
 
     async function untilBack(): Promise<void> {
@@ -29,7 +31,7 @@ for (const [mode, syncNames] of everything ? syncModes : syncModes.slice(0, 1)) 
       if (syncNames !== '') await three.assertNothingLost(master);
     }
 
-    test('read-only, as Linux makes it after an error', async (t) => {
+    test('the disk becomes read-only, as Linux remounts it after an error', async (t) => {
       const old = await three.master();
       await three.untilAllVote(old.name);
       const { dataDirectory } = old.server;

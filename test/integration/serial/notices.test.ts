@@ -1,4 +1,7 @@
-/** A notice to a master on a real voter, without workers: who finds it, when it is gone, and who may end it (I21). */
+/**
+ * Notices on a real voter, without workers: which node sees one, when it ends, and who may terminate it
+ * (I21).
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Command, Heed } from '../../../src/core/model/effects.js';
@@ -9,7 +12,7 @@ import type { VoteSession } from '../../support/vote-session.js';
 const { voter, writable, locks, sessionOf } = bareVoter();
 const renew: Command = { kind: 'renew' };
 
-async function leaves(session: VoteSession, noticeTo: string | null): Promise<boolean> {
+async function releaseWithNotice(session: VoteSession, noticeTo: string | null): Promise<boolean> {
   const answer = await session.answer({ kind: 'release', resigns: false, noticeTo });
   return answer.kind === 'released' && answer.hasNotice;
 }
@@ -20,78 +23,81 @@ async function isUnderNotice(session: VoteSession, heed: Heed = 'ask', command: 
   return event.underNotice;
 }
 
-test('the node that it is to finds it with any command, until it is taken back; others do not', async () => {
-  const [master, giver, other] = [await sessionOf('n1'), await sessionOf('n2'), await sessionOf('n3')];
+test('only the addressed node sees a notice, with any command, until it is withdrawn', async () => {
+  const [master, sender, other] = [await sessionOf('n1'), await sessionOf('n2'), await sessionOf('n3')];
   assert.equal(await isUnderNotice(master), false);
-  assert.equal(await leaves(giver, 'n1'), true);
+  assert.equal(await releaseWithNotice(sender, 'n1'), true);
   assert.equal(await isUnderNotice(master, 'ask', { kind: 'try-vote', nodes: [] }), true);
   assert.equal(await isUnderNotice(master), true);
   assert.equal(await isUnderNotice(master, 'ask', { kind: 'read-wish' }), true);
   assert.equal(await isUnderNotice(master, 'no', { kind: 'read-wish' }), undefined);
   assert.equal(await isUnderNotice(other), false);
-  assert.equal(await leaves(giver, null), false);
+  assert.equal(await releaseWithNotice(sender, null), false);
   assert.equal(await isUnderNotice(master), false);
 });
 
-test('it is found in whatever database it was given (A9)', async () => {
-  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2', 'postgres', 'template1')];
-  await leaves(giver, 'n1');
+test('a notice is seen from any database (A9)', async () => {
+  const [master, sender] = [await sessionOf('n1'), await sessionOf('n2', 'postgres', 'template1')];
+  await releaseWithNotice(sender, 'n1');
   assert.equal(await isUnderNotice(master), true);
 });
 
-test('it outlasts a try in vain, and the vote takes its place', async () => {
-  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2')];
+test('a notice survives a failed vote request, and a granted vote replaces it', async () => {
+  const [master, sender] = [await sessionOf('n1'), await sessionOf('n2')];
   assert.equal(await master.isGranted(), true);
-  await leaves(giver, 'n1');
-  assert.equal(await giver.isGranted(), false);
+  await releaseWithNotice(sender, 'n1');
+  assert.equal(await sender.isGranted(), false);
   assert.equal(await isUnderNotice(master), true);
-  await leaves(master, null);
-  assert.equal(await giver.isGranted(), true);
-  assert.equal((await locks()).length, 1, 'the vote alone');
-  assert.equal(await leaves(giver, 'n1'), true);
+  await releaseWithNotice(master, null);
+  assert.equal(await sender.isGranted(), true);
+  assert.equal((await locks()).length, 1, 'only the vote lock is left');
+  assert.equal(await releaseWithNotice(sender, 'n1'), true);
   assert.equal(await isUnderNotice(master), true);
 });
 
-test('it has no gap while its session gives everything else back, again and again', async () => {
-  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2')];
-  await leaves(giver, 'n1');
+test('a notice stays visible while its session repeatedly releases all other locks', async () => {
+  const [master, sender] = [await sessionOf('n1'), await sessionOf('n2')];
+  await releaseWithNotice(sender, 'n1');
   for (let round = 0; round < 300; round++)
-    assert.deepEqual(await Promise.all([leaves(giver, 'n1'), isUnderNotice(master)]), [true, true]);
+    assert.deepEqual(await Promise.all([releaseWithNotice(sender, 'n1'), isUnderNotice(master)]), [
+      true,
+      true,
+    ]);
 });
 
-test('one that stays is ended with its session', async () => {
-  const [master, giver] = [await sessionOf('n1', 'watcher'), await sessionOf('n2', 'watcher')];
-  await leaves(giver, 'n1');
-  await until('it is gone', async () => (await isUnderNotice(master, 'end')) === false);
-  assert.equal((await giver.ask(renew)).kind, 'session-lost');
+test('the master can end a notice by terminating its session', async () => {
+  const [master, sender] = [await sessionOf('n1', 'watcher'), await sessionOf('n2', 'watcher')];
+  await releaseWithNotice(sender, 'n1');
+  await until('the notice is gone', async () => (await isUnderNotice(master, 'end')) === false);
+  assert.equal((await sender.ask(renew)).kind, 'session-lost');
 });
 
-test('one that may not be ended stays, and costs no session', async () => {
-  const [master, giver] = [await sessionOf('n1', 'watcher'), await sessionOf('n2')];
-  await leaves(giver, 'n1');
+test('a notice stays if the master may not terminate its session, and no session is lost', async () => {
+  const [master, sender] = [await sessionOf('n1', 'watcher'), await sessionOf('n2')];
+  await releaseWithNotice(sender, 'n1');
   assert.equal(await isUnderNotice(master, 'end'), true);
-  await leaves(giver, null);
+  await releaseWithNotice(sender, null);
   assert.equal(await isUnderNotice(master, 'end'), false);
 });
 
-test('the same lock in the session of a client is none, and where that one has it alone no notice is given', async () => {
-  const [master, giver] = [await sessionOf('n1'), await sessionOf('n2')];
-  await leaves(giver, 'n1');
+test('the same lock in a client session is not a notice, and blocks notices if it is exclusive', async () => {
+  const [master, sender] = [await sessionOf('n1'), await sessionOf('n2')];
+  await releaseWithNotice(sender, 'n1');
   const [lock] = await locks();
-  await leaves(giver, null);
+  await releaseWithNotice(sender, null);
   const stranger = await voter().connect('stranger');
   try {
     await stranger.query('select pg_advisory_lock($1::int, $2::int)', [lock?.classid, lock?.objid]);
     assert.equal(await isUnderNotice(master, 'end'), false);
-    assert.equal(await leaves(giver, 'n1'), false);
+    assert.equal(await releaseWithNotice(sender, 'n1'), false);
     await stranger.query('select 1');
   } finally {
     await stranger.end();
   }
 });
 
-test('nor is it one in a prepared transaction, which has no session: nobody is ended for it', async () => {
-  await leaves(await sessionOf('n2'), 'n1');
+test('the same lock in a prepared transaction is not a notice, and no session is terminated for it', async () => {
+  await releaseWithNotice(await sessionOf('n2'), 'n1');
   const [lock] = await locks();
   const sessionThere = (worker: string) => sessionOf(worker, 'postgres', 'postgres', writable());
   const [master, other] = [await sessionThere('n1'), await sessionThere('n2')];

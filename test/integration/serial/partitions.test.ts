@@ -1,4 +1,6 @@
-/** Hosts that cannot reach each other: one network namespace a server, cuts that nobody answers. */
+/**
+ * Network partitions. Each server runs in its own network namespace, and a cut link drops packets silently.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -33,15 +35,15 @@ describe('partitions of three hosts', { concurrency: false, skip }, () => {
     () => hosts.heal(),
   );
 
-  step('a link cut between the master and one standby only is no failure of the master', async () => {
+  step('a cut between the master and one standby causes no failover', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
-    const [blind] = three.cluster.nodes.filter(({ name }) => name !== master.name);
-    assert.ok(blind !== undefined);
+    const [cutOff] = three.cluster.nodes.filter(({ name }) => name !== master.name);
+    assert.ok(cutOff !== undefined);
     const wall = Date.now();
-    hosts.cut(master.name, blind.name);
-    await blind.worker.untilDecision('master-suspected', wall);
-    await blind.worker.untilDecision('master-seen-by-peer', wall);
+    hosts.cut(master.name, cutOff.name);
+    await cutOff.worker.untilDecision('master-suspected', wall);
+    await cutOff.worker.untilDecision('master-seen-by-peer', wall);
     await delay(failoverTimeMs + 1000);
     await three.untilWriting();
     assert.equal((await three.master()).name, master.name);
@@ -55,35 +57,32 @@ describe('partitions of three hosts', { concurrency: false, skip }, () => {
     await three.assertNothingLost(master);
   });
 
-  step(
-    'a master cut off from all others is replaced, and acknowledges nothing more to the client beside it',
-    async () => {
-      const old = await three.master();
-      await three.untilAllVote(old.name);
-      // Reaches the old master throughout, as a client on its host would.
-      const pinned = three.pin(old);
-      await until('the pinned client writes', () => pinned.acknowledged.length > 5);
-      const since = performance.now();
-      const wall = Date.now();
-      hosts.isolate(old.name);
-      const others = three.cluster.nodes.filter(({ name }) => name !== old.name);
-      const next = await until(
-        'one of the others is master',
-        () =>
-          others.find(({ worker }) => worker.decisions(wall).some(({ reason }) => reason === 'master-ready')),
-        60_000,
-      );
-      const beside = three.pin(next);
-      await until('the other side writes', () => beside.acknowledged.length > 5);
-      await old.worker.untilDecision('server-retired', wall);
-      three.assertNoOverlap(since, pinned, beside);
-      hosts.heal();
-      await three.cluster.untilSettled(next.name);
-      await three.assertNothingLost(next);
-    },
-  );
+  step('an isolated master is replaced, and acknowledges no more commits to its local client', async () => {
+    const old = await three.master();
+    await three.untilAllVote(old.name);
+    // This client can always reach the old master, as one on the same host could.
+    const pinned = three.pin(old);
+    await until('the pinned client writes', () => pinned.acknowledged.length > 5);
+    const since = performance.now();
+    const wall = Date.now();
+    hosts.isolate(old.name);
+    const others = three.cluster.nodes.filter(({ name }) => name !== old.name);
+    const next = await until(
+      'another node is master',
+      () =>
+        others.find(({ worker }) => worker.decisions(wall).some(({ reason }) => reason === 'master-ready')),
+      60_000,
+    );
+    const newClient = three.pin(next);
+    await until('the new master acknowledges writes', () => newClient.acknowledged.length > 5);
+    await old.worker.untilDecision('server-retired', wall);
+    three.assertNoOverlap(since, pinned, newClient);
+    hosts.heal();
+    await three.cluster.untilSettled(next.name);
+    await three.assertNothingLost(next);
+  });
 
-  step('a one-way cut from the master to all others ends the same way', async () => {
+  step('a master that is cut off from all others in one direction is replaced too', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
     const pinned = three.pin(old);
@@ -92,14 +91,14 @@ describe('partitions of three hosts', { concurrency: false, skip }, () => {
     const others = three.cluster.nodes.filter(({ name }) => name !== old.name);
     for (const { name } of others) hosts.cutOneWay(old.name, name);
     const next = await until(
-      'one of the others is master',
+      'another node is master',
       () =>
         others.find(({ worker }) => worker.decisions(wall).some(({ reason }) => reason === 'master-ready')),
       60_000,
     );
-    const beside = three.pin(next);
-    await until('the other side writes', () => beside.acknowledged.length > 5);
-    three.assertNoOverlap(since, pinned, beside);
+    const newClient = three.pin(next);
+    await until('the new master acknowledges writes', () => newClient.acknowledged.length > 5);
+    three.assertNoOverlap(since, pinned, newClient);
     hosts.heal();
     await three.cluster.untilSettled(next.name);
     await three.assertNothingLost(next);

@@ -1,6 +1,7 @@
 /**
- * Assumptions of docs/internals/postgresql.md that were read in PostgreSQL's source or manual, as experiments on real servers. No code of the workers
- * runs here: a failure means that this version of PostgreSQL behaves differently, and that the rule which rests on it must be looked at.
+ * Checks on real servers the assumptions in docs/internals/postgresql.md, which come from PostgreSQL's source
+ * or manual. No worker code runs here. A failure means that this PostgreSQL version behaves differently, so
+ * the rule that depends on the assumption needs a review.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -32,8 +33,8 @@ async function pidOf(server: TestServer, backendType: string): Promise<number> {
 const postmasterOf = ({ dataDirectory }: TestServer) =>
   Number.parseInt(readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8'), 10);
 
-/** SIGUSR1, the tenth signal, waits for that postmaster. */
-function isAskedForAProcess(postmaster: number): boolean {
+/** Whether SIGUSR1 (signal 10), the request to start a process, is pending for the postmaster. */
+function hasPendingStartRequest(postmaster: number): boolean {
   const pending = /^ShdPnd:\s*(\w+)/m.exec(readFileSync(`/proc/${postmaster}/status`, 'utf8'))?.[1] ?? '0';
   return (BigInt(`0x${pending}`) & (1n << 9n)) !== 0n;
 }
@@ -46,7 +47,7 @@ describe('a master and its standby', { concurrency: false }, () => {
   });
   after(() => servers.remove());
 
-  test('P30 a COMMIT goes on when its client is gone, and the locks of its session stay', async () => {
+  test('P30 a COMMIT continues after its client disconnects, and the session keeps its locks', async () => {
     const { master } = servers;
     await master.query(`create table slow (id int);
       create function wait() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(2); return null; end';
@@ -66,7 +67,7 @@ describe('a master and its standby', { concurrency: false }, () => {
     await gate.end();
   });
 
-  test('P44 a lock of the transaction outlasts pg_advisory_unlock_all, beside one of the session with the same key', async () => {
+  test('P44 a transaction-level lock survives pg_advisory_unlock_all, even with a session lock on the same key', async () => {
     const { master } = servers;
     const holder = await master.connect();
     const isLocked = () =>
@@ -79,30 +80,33 @@ describe('a master and its standby', { concurrency: false }, () => {
     await holder.end();
   });
 
-  test('P9 a receiver may start with the old primary_conninfo when the new one shows, and none was there', async () => {
+  test('P9 a WAL receiver can start with the old primary_conninfo after the new value is visible', async () => {
     const standby = servers.get('n2');
     const [postmaster, startup] = [postmasterOf(standby), await pidOf(standby, 'startup')];
     const client = await standby.connect();
     const streams = () =>
       valueOn(client, `select exists (select from pg_stat_wal_receiver where status = 'streaming')`);
-    // The startup process asks for a receiver, and stands still before the postmaster has started that.
+    // The startup process requests a WAL receiver, and is stopped before the postmaster starts one.
     process.kill(postmaster, 'SIGSTOP');
     endWalSenders(servers.master.dataDirectory);
     await until('the receiver is gone', async () => !(await streams()));
-    await until('another one is asked for', () => isAskedForAProcess(postmaster));
+    await until('a new receiver is requested', () => hasPendingStartRequest(postmaster));
     process.kill(startup, 'SIGSTOP');
     await client.query(`alter system set primary_conninfo = ''`);
     await client.query('select pg_reload_conf()');
     assert.equal(await streams(), false);
     process.kill(postmaster, 'SIGCONT');
-    await until('the new one shows', async () => (await valueOn(client, 'show primary_conninfo')) === '');
-    await until('it streams all the same', streams);
+    await until(
+      'the new value is visible',
+      async () => (await valueOn(client, 'show primary_conninfo')) === '',
+    );
+    await until('the standby streams with the old value', streams);
     standby.thaw();
     await client.end();
     await standby.follow(servers.master);
   });
 
-  test('P36 pg_control says "shut down" when no session is left and none can come, before the walsenders go', async () => {
+  test('P36 pg_control says "shut down" once no session exists or can start, before the walsenders exit', async () => {
     const { master } = servers;
     const standby = servers.get('n2');
     await servers.untilStreaming('n2');
@@ -110,7 +114,10 @@ describe('a master and its standby', { concurrency: false }, () => {
     // A walsender waits until its standby has confirmed the last record.
     standby.freeze();
     const stopping = master.stop();
-    await until('it says so', () => readControlFile(master.dataDirectory).state === 'shut-down');
+    await until(
+      'pg_control says shut down',
+      () => readControlFile(master.dataDirectory).state === 'shut-down',
+    );
     await assert.rejects(client.query('select'));
     await assert.rejects(master.connect(), /shutting down/);
     standby.thaw();
@@ -121,7 +128,7 @@ describe('a master and its standby', { concurrency: false }, () => {
 
   test('P32 a promotion takes the first timeline number that has no history file', async () => {
     const standby = servers.get('n2');
-    // Of a branch that it cannot follow: it is beyond that point.
+    // The history file of a timeline that the standby cannot follow, because it is past the fork.
     replaceFile(
       join(standby.dataDirectory, 'pg_wal', '00000002.history'),
       '1\t0/1000000\tno recovery target\n',
@@ -154,17 +161,18 @@ describe('a chain of three servers', { concurrency: false }, () => {
   before(() => servers.create(['n1', 'n2', 'n3']));
   after(() => servers.remove());
 
-  test('P39 who was sent the beginning of a record that never ends shows as having more than the promoted server', async () => {
+  test('P39 a standby that received the start of an unfinished record appears ahead of the promoted server', async () => {
     const [first, second, third] = [servers.master, servers.get('n2'), servers.get('n3')];
     await third.follow(second);
     const client = await first.connect();
-    // Of an open transaction the WAL writer flushes whole pages only. Any other record that is flushed completes this one: then once more.
+    // In an open transaction the WAL writer flushes only whole pages. The flush of any other record completes
+    // this one, and the loop then tries again.
     const isPassedOn = `exists (select from pg_stat_replication where flush_lsn - pg_last_wal_replay_lsn() > 100000)`;
     await client.query('begin');
-    await until('the last one has the beginning of a record', async () => {
+    await until('the third server has the start of a record', async () => {
       first.thaw();
       await client.query(`select pg_logical_emit_message(false, 'test', repeat('x', 200000))`);
-      await until('it is passed on', () => isTrue(second, isPassedOn), 3000);
+      await until('the second server has forwarded it', () => isTrue(second, isPassedOn), 3000);
       first.freeze();
       return isTrue(second, isPassedOn);
     });
@@ -176,12 +184,12 @@ describe('a chain of three servers', { concurrency: false }, () => {
   });
 });
 
-describe('a standby whose replay lags by a file', { concurrency: false }, () => {
+describe('a standby whose replay lags by a segment', { concurrency: false }, () => {
   const servers = new RegistryServers();
   before(() => servers.create(['n1', 'n2', 'n3', 'n4']));
   after(() => servers.remove());
 
-  test('P45 after it has met the end of its timeline, it shows no more than its next source has', async () => {
+  test('P45 after it reaches the end of its timeline, it reports no more WAL than its next source has', async () => {
     const [master, promoted] = [servers.master, servers.get('n2')];
     const [lagging, behind] = [servers.get('n3'), servers.get('n4')];
     const position = async (server: TestServer, call: string) =>
@@ -202,18 +210,18 @@ describe('a standby whose replay lags by a file', { concurrency: false }, () => 
     await untilHas(lagging, commit);
     master.kill();
     await promoted.query('select pg_promote()');
-    await until('its receiver has met the end', () =>
+    await until('the WAL receiver has reached the end of the timeline', () =>
       isTrue(lagging, `exists (select from pg_stat_wal_receiver where status = 'waiting')`),
     );
     promoted.kill();
     const follows = lagging.follow(behind);
-    await until('it is pointed', () =>
+    await until('the standby is re-pointed', () =>
       isTrue(lagging, `current_setting('primary_conninfo') ~ '${behind.port}'`),
     );
     await lagging.changeSettings({ recovery_min_apply_delay: '0' });
     await follows;
     const end = await position(behind, 'pg_last_wal_replay_lsn()');
-    await until('it seems to have replayed all it has', () =>
+    await until('the standby appears to have replayed all its WAL', () =>
       isTrue(lagging, `pg_last_wal_replay_lsn() = '${end}' and pg_last_wal_receive_lsn() = '${end}'`),
     );
     assert.deepEqual(await lagging.query('select id from confirmed'), [{ id: 1 }]);

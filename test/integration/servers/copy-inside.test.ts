@@ -1,4 +1,7 @@
-/** Copies that cannot be made beside what they replace, here because of tablespaces, or of WAL that is elsewhere: made inside, after what is there was removed. */
+/**
+ * With tablespaces or a separate WAL directory, a copy cannot be made next to the data that it replaces. The
+ * old data is removed first, and the copy is made in place.
+ */
 import assert from 'node:assert/strict';
 import {
   existsSync,
@@ -73,9 +76,9 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  const assertWhole = async () => {
+  const assertCopyWorks = async () => {
     await target.start();
-    await until('it streams', async () => {
+    await until('the target streams', async () => {
       const rows = await source.query(`select from pg_stat_replication where application_name = 'target'`);
       return rows.length === 1;
     });
@@ -84,7 +87,7 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     await target.stop();
   };
 
-  test('a first copy puts the tablespace where it is told', async () => {
+  test('a first copy puts the tablespace at the mapped location', async () => {
     const result = await pgkeeper(clone);
     assert.equal(result.code, 0, result.err);
     const links = join(target.dataDirectory, 'pg_tblspc');
@@ -92,10 +95,10 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
       readdirSync(links).map((name) => readlinkSync(join(links, name))),
       [here],
     );
-    await assertWhole();
+    await assertCopyWorks();
   });
 
-  test('what is there cannot be kept, and only goes where that is allowed', async () => {
+  test('the old data cannot be kept, and is removed only with --remove-old', async () => {
     const refused = await pgkeeper([...clone, '--force']);
     assert.equal(refused.code, 4);
     assert.match(refused.err, /cannot be kept/);
@@ -105,14 +108,14 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     assert.equal(result.code, 0, result.err);
     assert.match(readFileSync(join(target.dataDirectory, 'postgresql.conf'), 'utf8'), /work_mem = '7MB'/);
     assert.equal(readUnfinished(target.dataDirectory), null);
-    await assertWhole();
+    await assertCopyWorks();
   });
 
-  test('killed half-way it leaves a mark and the configuration, and the next run needs no force', async () => {
+  test('a killed copy leaves a marker file and the configuration, and the next run needs no --force', async () => {
     writeFileSync(join(target.dataDirectory, 'old-file'), 'x');
     const killed = start([...clone, '--force', '--remove-old', '--rate-limit', '1M']);
     await until(
-      'it copies',
+      'the copy has started',
       () => readUnfinished(target.dataDirectory) !== null && readdirSync(here).length > 0,
     );
     killed.child.kill('SIGKILL');
@@ -127,10 +130,10 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
       readdirSync(target.dataDirectory).filter((name) => /^old-file$|pgkeeper-copy|unfinished/.test(name)),
       [],
     );
-    await assertWhole();
+    await assertCopyWorks();
   });
 
-  test('a folder that another server uses too is refused while all data are there', async () => {
+  test('a tablespace directory shared with another server is refused before any data is removed', async () => {
     const foreign = join(here, 'PG_9.6_201608131');
     mkdirSync(foreign);
     const result = await pgkeeper([...clone, '--force', '--remove-old']);
@@ -142,10 +145,10 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     const own = { dataDirectory: target.dataDirectory, binDirectory: installation.binDirectory };
     const alone = prepareCopy({ source: source.conninfo(), ...own, mayEmpty: false });
     await assert.rejects(alone, /no other node has the data/);
-    await assertWhole();
+    await assertCopyWorks();
   });
 
-  test('WAL in a folder of its own stays there', async () => {
+  test('a separate WAL directory stays in its location', async () => {
     const [link, place] = [join(target.dataDirectory, 'pg_wal'), join(target.folder, 'wal')];
     renameSync(link, place);
     symlinkSync('../wal', link);
@@ -153,6 +156,6 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     assert.equal(result.code, 0, result.err);
     assert.equal(readlinkSync(link), '../wal');
     assert.ok(existsSync(join(place, 'archive_status')));
-    await assertWhole();
+    await assertCopyWorks();
   });
 });

@@ -1,6 +1,6 @@
 /**
- * A copy whose source freezes or dies in the middle ends by a deadline, and what was to be replaced is as it was. One that is whole
- * takes its place.
+ * If the source hangs or crashes, the copy fails within a timeout and leaves the old data unchanged. A
+ * complete copy replaces the old data.
  */
 import assert from 'node:assert/strict';
 import {
@@ -73,27 +73,27 @@ describe('a source that is lost while it is copied', { concurrency: false }, () 
     ['dies', () => source.kill(), /pg_basebackup: exit code|has not answered/],
   ];
   for (const [how, lose, message] of losses) {
-    test(`it ${how}`, async (context) => {
+    test(`the copy fails if the source ${how}`, async (context) => {
       if (!hasBaseBackup) return skipLoudly(context, 'there is no pg_basebackup that could be slowed down');
       const copying = begin();
       const ended = copying.then(
         () => null,
         (error: unknown) => error,
       );
-      await until('it copies', () => existsSync(join(`${data}.pgkeeper-copy`, 'base')));
+      await until('the copy has started', () => existsSync(join(`${data}.pgkeeper-copy`, 'base')));
       lose();
       const error = await ended;
       assert.ok(error instanceof Error);
       assert.match(error.message, message);
       assert.equal(readFileSync(join(data, 'precious'), 'utf8'), 'x');
       assert.equal(existsSync(`${data}.pgkeeper-copy`), false);
-      assert.equal(endOrphans(`${data}.pgkeeper-copy`), false, 'no program goes on by itself');
+      assert.equal(endOrphans(`${data}.pgkeeper-copy`), false, 'no orphaned process is left');
       source.thaw();
       if (!source.isRunning()) await startKilled(source);
     });
   }
 
-  test('it can be copied though clients have taken every connection', async (context) => {
+  test('the source can be copied although clients use every connection', async (context) => {
     if (!hasBaseBackup)
       return skipLoudly(context, 'there is no pg_basebackup, and the functions need a connection');
     const clients: pg.Client[] = [];
@@ -114,12 +114,12 @@ describe('a source that is lost while it is copied', { concurrency: false }, () 
     }
   });
 
-  test('nothing is lost: what is whole takes the place, links stay, leftovers go', async () => {
+  test('a complete copy replaces the data, keeps symbolic links and removes leftovers', async () => {
     const configuration = join(folder, 'own.conf');
     writeFileSync(configuration, 'port = 1\n');
     symlinkSync(configuration, join(data, 'postgresql.conf'));
     mkdirSync(join(`${data}.pgkeeper-old`, 'base'), { recursive: true });
-    // As shells complete it.
+    // With a trailing slash, as shell completion adds it.
     const given = `${data}/`;
     const { old } = await copyFrom({
       source: source.conninfo(),

@@ -28,7 +28,7 @@ import { installation, ServerPair } from '../../support/server-pair.js';
 const isRoot = process.getuid?.() === 0;
 const long = { skip: everything ? false : 'with --all' };
 
-/** As the server's user, in its data directory. */
+/** Runs a script as the server's user, in its data directory. */
 async function shell({ dataDirectory }: TestServer, script: string): Promise<void> {
   const options = { deadlineMs: 60_000, asOwnerOf: dataDirectory };
   const result = await runShell(`set -e; cd '${dataDirectory}'; ${script}`, options);
@@ -52,7 +52,7 @@ async function switchWal(server: TestServer): Promise<string> {
   );
 }
 
-/** Writes records until one ends with its page. */
+/** Writes records until one ends exactly at a page boundary. */
 async function fillPage(server: TestServer): Promise<void> {
   await server.query(`do $$ declare room int; begin loop
     room := 8192 - (pg_current_wal_insert_lsn() - '0/0') % 8192;
@@ -70,7 +70,7 @@ describe('the WAL of a former master', { concurrency: false }, () => {
   before(() => pair.create());
   after(() => pair.remove());
 
-  test('commits before a last switch of the segment are kept and counted', async () => {
+  test('commits before a final segment switch are kept and counted', async () => {
     let end = 0n;
     await pair.failOver(async (old) => {
       for (let i = 0; i < 4; i++) await insert(old);
@@ -84,7 +84,7 @@ describe('the WAL of a former master', { concurrency: false }, () => {
     assert.ok(readdirSync(lost.folder).some((name) => /^[0-9A-F]{24}$/.test(name)));
   });
 
-  test('records are followed across segments; where one is missing the number of commits is unknown', async () => {
+  test('commits are counted across segments, and the count is unknown if a segment is missing', async () => {
     const { master } = pair;
     await switchWal(master);
     const from = await positionOf(master, 'pg_current_wal_flush_lsn()');
@@ -98,7 +98,7 @@ describe('the WAL of a former master', { concurrency: false }, () => {
   });
 
   test('a server that followed the new timeline from the end of its WAL is not copied', async () => {
-    // The checkpoint after the promotion is spread, and has so much to write that it is not done in time.
+    // Give the spread checkpoint after the promotion so much to write that it does not finish in time.
     await pair.master.query('create table ballast as select generate_series(1, 100000)');
     const old = await pair.failOver();
     await old.becomeStandbyOf(pair.master, 'postgres');
@@ -112,8 +112,8 @@ describe('the WAL of a former master', { concurrency: false }, () => {
 
   const ends = [
     ['within a page', insert, {}],
-    ['with a page', fillPage, long],
-    ['with a segment', switchWal, long],
+    ['at a page boundary', fillPage, long],
+    ['at a segment boundary', switchWal, long],
   ] as const;
   for (const [where, write, options] of ends)
     test(
@@ -158,9 +158,12 @@ describe('the files of a former master', { concurrency: false }, () => {
     const log = textIn(server, 'my logs/pg/server.log');
     assert.deepEqual([...new Set(log.match(/written by n\d/g))], [`written by ${name}`]);
     const [pid] = textIn(server, 'postmaster.pid').split('\n');
-    assert.ok(log.includes(`[${pid}]`), 'the collector goes on in the same file');
-    assert.ok(textIn(server, logFile).includes(`[${pid}]`), 'stderr goes on in the same file');
-    assert.ok(new Set(textIn(server, logFile).match(/\[\d+\]/g)).size > 2, 'with the earlier starts');
+    assert.ok(log.includes(`[${pid}]`), 'the logging collector continues in the same file');
+    assert.ok(textIn(server, logFile).includes(`[${pid}]`), 'stderr continues in the same file');
+    assert.ok(
+      new Set(textIn(server, logFile).match(/\[\d+\]/g)).size > 2,
+      'the file still has the lines of earlier starts',
+    );
     assert.equal(existsSync(join(dataDirectory, 'pgkeeper-start.log')), false);
     for (const path of ['server.key', 'server.crt', `${name}.key`, 'tls/secret']) {
       assert.equal(textIn(server, path), `${name}\n`);
@@ -174,7 +177,7 @@ describe('the files of a former master', { concurrency: false }, () => {
     );
   }
 
-  test('check names nothing that a rejoin handles', async () => {
+  test('check does not warn about files that a rejoin handles', async () => {
     const found = await fileFindings('n1', pair.master.dataDirectory);
     assert.deepEqual(
       found.map(({ level }) => level),
@@ -193,12 +196,12 @@ describe('the files of a former master', { concurrency: false }, () => {
     assertOwnFiles(old);
   });
 
-  test('they survive a copy', async () => {
+  test('logs and keys survive a copy', async () => {
     assert.match((await pair.rejoin('--copy')).detail, /^fresh copy: asked for$/);
     assertOwnFiles(pair.standby);
   });
 
-  test('they survive a copy that is made inside the data directory', long, async () => {
+  test('logs and keys survive a copy that is made inside the data directory', long, async () => {
     const { standby } = pair;
     await standby.stop();
     await shell(standby, 'mv pg_wal ../wal; ln -s ../wal pg_wal');
@@ -206,7 +209,7 @@ describe('the files of a former master', { concurrency: false }, () => {
     assertOwnFiles(standby);
   });
 
-  test('check names what breaks a rewind or copy from this node', { skip: !isRoot }, async () => {
+  test('check reports files that break a rewind or copy from this node', { skip: !isRoot }, async () => {
     const { standby } = pair;
     mkdirSync(join(standby.dataDirectory, 'lost+found'), { mode: 0o700 });
     mkdirSync(join(standby.dataDirectory, 'pg_wal', 'lost+found'), { mode: 0o700 });
@@ -226,16 +229,16 @@ describe('the files of a former master', { concurrency: false }, () => {
   });
 });
 
-describe('a former master whose archive is out of order', { concurrency: false }, () => {
+describe('a former master whose archive_command fails', { concurrency: false }, () => {
   const pair = new ServerPair();
   const archive = freshFolder(pair.folder, 'archive');
   const down = join(pair.folder, 'down');
   const command = `test ! -e ${down} && cp %p ${archive}/%f`;
-  const keptBy = (server: TestServer) => `${server.dataDirectory}.pgkeeper-pending-wal`;
+  const pendingWalFolder = (server: TestServer) => `${server.dataDirectory}.pgkeeper-pending-wal`;
   before(() => pair.create({ archive_mode: 'on', archive_command: command }));
   after(() => pair.remove());
 
-  test('segments that its restartpoints have recycled are archived all the same', async () => {
+  test('segments that restartpoints have recycled are still archived', async () => {
     const done = await switchWal(pair.master);
     await until('the archive works', () => existsSync(join(archive, done)));
     writeFileSync(down, '');
@@ -258,7 +261,7 @@ describe('a former master whose archive is out of order', { concurrency: false }
     assert.ok(readFileSync(join(archive, name)).equals(content));
   });
 
-  test('it rejoins, keeps the segments before the fork, and names them', async () => {
+  test('the server rejoins, and keeps and reports the unarchived segments before the fork', async () => {
     const done = await switchWal(pair.master);
     await until('the archive works', () => existsSync(join(archive, done)));
     writeFileSync(down, '');
@@ -270,14 +273,14 @@ describe('a former master whose archive is out of order', { concurrency: false }
     assert.ok(output.includes(`may lack ${pending.join(', ')}: archive_command failed: exit code 1`), output);
     assert.match(output, /2 of 2 are kept in .* take a new base backup/);
     assert.deepEqual(
-      readdirSync(keptBy(old)).filter((name) => !name.includes('.')),
+      readdirSync(pendingWalFolder(old)).filter((name) => !name.includes('.')),
       pending,
     );
   });
 
-  test('a command that hangs is ended, and the next rejoin archives what was kept', long, async () => {
+  test('a hung archive_command is killed, and the next rejoin archives the kept segments', long, async () => {
     const old = pair.standby;
-    const pending = readdirSync(keptBy(old)).filter((name) => !name.includes('.'));
+    const pending = readdirSync(pendingWalFolder(old)).filter((name) => !name.includes('.'));
     await old.changeSettings({ archive_command: 'sleep 600' });
     await old.stop();
     assert.equal((await pair.rejoin()).detail, 'nothing to rewind');
@@ -286,6 +289,6 @@ describe('a former master whose archive is out of order', { concurrency: false }
     await old.stop();
     assert.ok((await pair.rejoin()).output.includes(`former master: ${pending.join(', ')}`));
     for (const name of pending) assert.ok(existsSync(join(archive, name)));
-    assert.equal(existsSync(keptBy(old)), false);
+    assert.equal(existsSync(pendingWalFolder(old)), false);
   });
 });

@@ -15,7 +15,7 @@ before(async () => {
 });
 after(() => servers.remove());
 
-test('at no moment of a rewind could the server start as a master', async () => {
+test('the server cannot start as a master at any point of a rewind', async () => {
   const [old, next] = [servers.master, servers.get('n2')];
   await next.query('select pg_promote()');
   await old.query('create table only_here ()');
@@ -24,18 +24,18 @@ test('at no moment of a rewind could the server start as a master', async () => 
   const signal = join(dataDirectory, 'standby.signal');
   replaceFile(signal, '');
   const seen = new Set<boolean>();
-  const looks = setInterval(() => seen.add(existsSync(signal)), 1);
+  const timer = setInterval(() => seen.add(existsSync(signal)), 1);
   const program = join(installation.binDirectory, 'pg_rewind');
   const outcome = await rewindTo({ source: next.conninfo(), dataDirectory, program }).finally(() =>
-    clearInterval(looks),
+    clearInterval(timer),
   );
   assert.equal(outcome.kind, 'rewound');
-  assert.deepEqual([...seen], [true], 'standby.signal is there all the while');
+  assert.deepEqual([...seen], [true], 'standby.signal exists throughout the rewind');
   assert.ok(statSync(signal).isFile());
 });
 
-test('a server takes the pipe that a rewind has left for its signal', async () => {
-  // A rewound one may need a stream before it takes connections.
+test('a server accepts the named pipe that a rewind leaves as standby.signal', async () => {
+  // Use n2, because a rewound server may need to stream before it accepts connections.
   const server = servers.get('n2');
   await server.stop();
   const signal = join(server.dataDirectory, 'standby.signal');

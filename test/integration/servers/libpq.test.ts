@@ -30,7 +30,7 @@ const psql =
 const hasOpenssl3 = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
 const why = existsSync(psql) && hasOpenssl3 ? null : 'psql 18 or OpenSSL 3 is missing';
 
-test('psql 18 and openssl are here', (context) => {
+test('psql 18 and openssl are installed', (context) => {
   if (why !== null) skipLoudly(context, why);
 });
 
@@ -259,7 +259,7 @@ describe('connections as in libpq', { concurrency: false, skip: why ?? false }, 
     }
   }
 
-  /** Both give the session that they got, or `failed:` and the reason. */
+  /** Like byPgkeeper, returns a description of the session, or `failed:` and the reason. */
   function byPsql(conninfo: string, more: Variables = {}): Promise<string> {
     const env = { ...process.env, ...more };
     return promisify(execFile)(psql, ['-XwAtc', sessionSql, '-d', conninfo], { env }).then(
@@ -298,7 +298,7 @@ describe('connections as in libpq', { concurrency: false, skip: why ?? false }, 
 
   for (const [topic, list] of Object.entries(inputs)) test(topic, () => assertSame(list));
 
-  test('what pgkeeper cannot obey is refused by name', async () => {
+  test('an option that pgkeeper does not support is refused by name', async () => {
     for (const [conninfo, variables, name] of [
       ['TCP gssencmode=require', {}, 'gssencmode'],
       ['TCP', { PGSSLCERTMODE: 'require' }, 'PGSSLCERTMODE'],
@@ -315,7 +315,7 @@ describe('connections as in libpq', { concurrency: false, skip: why ?? false }, 
   test('a missing root certificate is a local failure that names the file', async () => {
     const conninfo = filled('TCP sslmode=verify-full sslrootcert=missing');
     const failure = await openClient(conninfo, { applicationName: 'test', connectTimeoutMs: 20_000 }).then(
-      () => assert.fail('it connected'),
+      () => assert.fail('the connection succeeded'),
       classifyFailure,
     );
     assert.equal(failure.kind, 'local');
@@ -340,7 +340,7 @@ describe('connections as in libpq', { concurrency: false, skip: why ?? false }, 
     const refused = await pgkeeper([...words, '-w']);
     assert.deepEqual([refused.code, /none was given/.test(refused.err)], [3, true]);
     const typed = startOnTerminal([...words, '-W']);
-    await until('it asks', () => typed.out().includes('Password: '));
+    await until('the password prompt appears', () => typed.out().includes('Password: '));
     typed.child.stdin?.write('secret\n');
     await typed.ended;
     assert.match(typed.out(), /objects are not in this database/);
@@ -352,7 +352,7 @@ describe('connections as in libpq', { concurrency: false, skip: why ?? false }, 
     assert.match(String(piped.stderr), /objects are not in this database/);
   });
 
-  test('names in certificates, and a server with TLS 1.2 at most', async () => {
+  test('host names in certificates, on a server limited to TLS 1.2', async () => {
     const verify = 'TCP sslmode=verify-full sslrootcert=ca.crt hostaddr=127.0.0.1';
     const hosts = `host=127.0.0.1 host=127.0.0.2 host=DB.invalid host=cn.invalid host=a.wild.invalid
       host=a.b.wild.invalid host=wild.invalid ssl_min_protocol_version=TLSv1.3`;

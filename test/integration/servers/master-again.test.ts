@@ -1,4 +1,7 @@
-/** A handover is called off: the server is started as the master it was, unless somebody has started it in between (I28). */
+/**
+ * After a cancelled switchover the server restarts as the master, unless something else has started it in the
+ * meantime (I28).
+ */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -31,34 +34,37 @@ async function stopForHandover(): Promise<void> {
   await (await control.stopCleanly(boundMs)).untilGone(true);
 }
 
-/** The last processes of the server before may be in the way for a moment. */
+/** Retries, because the last processes of the previous server can block the start for a moment. */
 const startAgain = () =>
-  until('it starts again', () => servers.master.start().then(() => true), boundMs, 200);
+  until('the server starts again', () => servers.master.start().then(() => true), boundMs, 200);
 
 async function assertStaysStandby(): Promise<void> {
   await assert.rejects(control.start(boundMs, 'master'), /somebody else has started the server/);
   assert.ok(existsSync(join(servers.master.dataDirectory, 'standby.signal')));
 }
 
-test('a server that nobody has touched is the master again', async () => {
+test('an untouched server restarts as the master', async () => {
   await stopForHandover();
   await control.start(boundMs, 'master');
   assert.equal(await isStandby(), false);
 });
 
-test('a connection that says nothing does not keep the stopped server from its next start', async () => {
+test('a silent connection does not block the next start of the stopped server', async () => {
   const { dataDirectory, port } = servers.master;
   const processes = () => serverProcesses(dataDirectory);
   const checkpointer = processes().find(({ title }) => title.includes('checkpointer'));
   assert.ok(checkpointer !== undefined);
-  // So that the stop lasts until that connection is there.
+  // Stop the checkpointer, so that the shutdown lasts until the connection is open.
   process.kill(checkpointer.pid, 'SIGSTOP');
   const stopping = control.stopCleanly(boundMs);
-  await until('it is stopping', () => !processes().some(({ title }) => title.includes('walwriter')));
+  await until(
+    'the server is shutting down',
+    () => !processes().some(({ title }) => title.includes('walwriter')),
+  );
   const known = new Set(processes().map(({ pid }) => pid));
   const silent = connect(port, '127.0.0.1').on('error', () => undefined);
   try {
-    await until('the connection has its process', () => processes().some(({ pid }) => !known.has(pid)));
+    await until('the connection has a backend', () => processes().some(({ pid }) => !known.has(pid)));
     process.kill(checkpointer.pid, 'SIGCONT');
     const gone = (await stopping).untilGone(true);
     await until('no process is left', () => processes().length === 0, boundMs);
@@ -69,7 +75,7 @@ test('a connection that says nothing does not keep the stopped server from its n
   await control.start(boundMs, 'master');
 });
 
-test('one that was started and promoted since is not, though it shows no recovery any more', async () => {
+test('a server that was started and promoted meanwhile is refused, although it is not in recovery', async () => {
   const { master } = servers;
   const events = new EventEmitter();
   const own = { nodeName: 'n1', ownConninfo: master.conninfo(), disk: new Disk(master.dataDirectory) };
@@ -85,9 +91,9 @@ test('one that was started and promoted since is not, though it shows no recover
   await master.start();
 });
 
-test('one that a supervisor has started stays a standby, whether it runs, was killed or was stopped', async () => {
+test('a server that a supervisor has started stays a standby, whether it runs, was killed or was stopped', async () => {
   const { master } = servers;
-  // As a restore leaves it behind: the server would promote itself.
+  // A restore can leave these settings behind. With them the server would promote itself.
   await master.changeSettings({ recovery_target_lsn: '0/1', recovery_target_action: 'promote' });
   await stopForHandover();
   await master.start();
@@ -101,7 +107,7 @@ test('one that a supervisor has started stays a standby, whether it runs, was ki
   await assertStaysStandby();
 });
 
-test('one that its guard has fenced since the stop keeps its signal', async () => {
+test('a server that the guard has fenced since the stop keeps standby.signal', async () => {
   const { master } = servers;
   await startAgain();
   await master.query('select pg_promote()');

@@ -1,4 +1,4 @@
-/** `pgkeeper rejoin` from a server that takes writes in an epoch which this node has left behind. */
+/** `pgkeeper rejoin` from a writable server whose epoch is older than this node's. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { pgkeeper } from '../../support/command-line.js';
@@ -13,14 +13,14 @@ before(async () => {
 });
 after(() => servers.remove());
 
-test('it is refused, and what only this node has stays', async () => {
-  const [kept, passedBy] = [servers.master, servers.get('n2')];
-  await passedBy.query('select pg_promote()');
-  // As a master that keeps its place: a new epoch, and no ballot that would tell of it.
+test('a source with an older epoch is refused, and the local data is kept', async () => {
+  const [kept, outdated] = [servers.master, servers.get('n2')];
+  await outdated.query('select pg_promote()');
+  // Simulate the re-election of a master: the epoch rises, but no ballot records it.
   await kept.query(`update pgkeeper.cluster_state set epoch = epoch + 2, version = version + 1;
     create table only_here ()`);
   await kept.stop();
-  const from = ['--from', passedBy.conninfo()];
+  const from = ['--from', outdated.conninfo()];
   const outcome = await pgkeeper(['rejoin', '-D', kept.dataDirectory, '-d', kept.conninfo(), ...from]);
   failed(outcome, 4, /this node has epoch 3, and that server is master of epoch 1/);
   assert.deepEqual(await kept.query('select from only_here'), []);

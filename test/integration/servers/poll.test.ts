@@ -1,4 +1,4 @@
-/** The look at a server, on a real one, in moments that are hard to meet. */
+/** Polling a real server, in situations that are hard to reach in a running cluster. */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 import { contextOf } from '../../support/session-context.js';
 
-describe('a look at a server', { concurrency: false }, () => {
+describe('polling a server', { concurrency: false }, () => {
   const servers = new RegistryServers();
   before(() => servers.create(['n1', 'n2']));
   after(() => servers.remove());
@@ -26,23 +26,23 @@ describe('a look at a server', { concurrency: false }, () => {
     });
   }
 
-  test('finds an operator only in the session of a role that may call the function', async () => {
+  test('accepts a failover request only from a role that may call the function', async () => {
     const session = await workerSession();
     const { host, port } = servers.master;
     const stranger = new pg.Client({ host, port, user: 'stranger', database: 'template1' });
     await stranger.connect();
     try {
-      const word = async () => runCommand(session, { kind: 'read-word' }, 5000);
+      const readRequest = async () => runCommand(session, { kind: 'read-word' }, 5000);
       await stranger.query('select pg_advisory_lock($1, $2)', [operatorLockClass, operatorLock.acceptLoss]);
-      assert.deepEqual(await word(), { kind: 'word', acceptLoss: null });
+      assert.deepEqual(await readRequest(), { kind: 'word', acceptLoss: null });
       await servers.master.query('grant execute on function pgkeeper.failover_here(boolean) to stranger');
-      assert.deepEqual(await word(), { kind: 'word', acceptLoss: true });
+      assert.deepEqual(await readRequest(), { kind: 'word', acceptLoss: true });
     } finally {
       await Promise.all([stranger.end(), session.client.end()]);
     }
   });
 
-  test('tells of a postgresql.conf that it cannot read', async () => {
+  test('reports a postgresql.conf that cannot be parsed', async () => {
     const session = await workerSession();
     const file = join(servers.master.dataDirectory, 'postgresql.conf');
     const whole = readFileSync(file, 'utf8');
@@ -58,8 +58,8 @@ describe('a look at a server', { concurrency: false }, () => {
     }
   });
 
-  /** A look at n2 in which that happens after its first statement. */
-  async function lookAround(client: pg.Client, meanwhile: () => Promise<void>): Promise<Observation> {
+  /** Polls through `client`, and runs `meanwhile` after the poll's first statement. */
+  async function pollWith(client: pg.Client, meanwhile: () => Promise<void>): Promise<Observation> {
     const query = client.query.bind(client) as (asked: unknown) => Promise<pg.QueryResult>;
     const slowly = async (asked: { readonly name?: string }) => {
       const answer = await query(asked);
@@ -72,7 +72,7 @@ describe('a look at a server', { concurrency: false }, () => {
     return answer.observation;
   }
 
-  test('of a standby counts as replayed only what the registry row shows', async () => {
+  test('on a standby, reports no replay position newer than the cluster state that it read', async () => {
     const standby = servers.get('n2');
     const client = await standby.connect();
     await servers.untilStreaming('n2');
@@ -85,20 +85,23 @@ describe('a look at a server', { concurrency: false }, () => {
       await standby.query('select pg_wal_replay_pause()');
       const before = await position(replayed);
       await servers.master.query('create table later ()');
-      await until('it is received', async () => (await position(received)) !== before);
-      // The tables as they are now, and everything is replayed before they are read.
+      await until('the standby has received the change', async () => (await position(received)) !== before);
+      // The transaction fixes the snapshot of the tables. Replay then catches up before they are read.
       await client.query('begin isolation level repeatable read');
-      const look = await lookAround(client, async () => {
+      const poll = await pollWith(client, async () => {
         await standby.query('select pg_wal_replay_resume()');
-        await until('all is replayed', async () => (await position(replayed)) === (await position(received)));
+        await until(
+          'replay has caught up',
+          async () => (await position(replayed)) === (await position(received)),
+        );
       });
-      assert.ok(look.replayed < look.received);
+      assert.ok(poll.replayed < poll.received);
     } finally {
       await client.end();
     }
   });
 
-  test('of a standby tells of no stream that is newer than its positions', async () => {
+  test('on a standby, reports no WAL receiver that started after the positions were read', async () => {
     const standby = servers.get('n2');
     const client = await standby.connect();
     const receivers = async () => (await standby.query('select from pg_stat_wal_receiver')).length;
@@ -109,18 +112,18 @@ describe('a look at a server', { concurrency: false }, () => {
     };
     try {
       await follow('');
-      await until('it streams from nobody', async () => (await receivers()) === 0);
-      const look = await lookAround(client, async () => {
+      await until('the standby has no WAL receiver', async () => (await receivers()) === 0);
+      const poll = await pollWith(client, async () => {
         await follow(row?.now ?? '');
-        await until('it streams', async () => (await receivers()) === 1);
+        await until('the standby streams', async () => (await receivers()) === 1);
       });
-      assert.equal(look.walReceiver, null);
+      assert.equal(poll.walReceiver, null);
     } finally {
       await client.end();
     }
   });
 
-  test('takes nobody for a worker who only goes by the name of one', async () => {
+  test('ignores a session of another role that uses the application_name of a worker', async () => {
     const session = await workerSession();
     const { host, port } = servers.master;
     const named = (user: string, name: string) => {
@@ -138,11 +141,11 @@ describe('a look at a server', { concurrency: false }, () => {
     }
   });
 
-  test('that leaves recovery in the middle of it is repeated, and the session lives on', async () => {
+  test('is repeated if recovery ends during the poll, and keeps the session', async () => {
     const session = await workerSession();
     const { client } = session;
     try {
-      // What the end of recovery looks like from within one statement: it began in recovery, and PostgreSQL is out of it.
+      // Simulate the end of recovery within one statement: only the first pg_is_in_recovery() is true.
       await client.query(`create schema moment;
         create sequence moment.calls;
         create function moment.pg_is_in_recovery() returns boolean language sql volatile as $$ select nextval('moment.calls') = 1 $$;
@@ -152,7 +155,7 @@ describe('a look at a server', { concurrency: false }, () => {
       assert.equal(answer.observation.inRecovery, false);
       const [row] = (await client.query<{ calls: string }>('select last_value as calls from moment.calls'))
         .rows;
-      assert.equal(row?.calls, '2', 'the first look met the end of recovery');
+      assert.equal(row?.calls, '2', 'the first poll ran into the end of recovery');
     } finally {
       await client.end();
     }

@@ -1,4 +1,4 @@
-/** A worker's resignation on a real voter, without workers: who finds it, and when it is gone (I21). */
+/** A worker's resignation on a real voter, without workers: which node sees it, and when it ends (I21). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../src/testbed/until.js';
@@ -13,7 +13,7 @@ const nodes = ['n1', 'n2', long];
 const release = (session: VoteSession, resigns: boolean) =>
   session.answer({ kind: 'release', resigns, noticeTo: null });
 
-/** What the next holder of the vote is told. */
+/** Returns the resigned nodes that the next holder of the vote sees. */
 async function resignedFor(asking: VoteSession): Promise<readonly string[]> {
   const answer = await asking.answer({ kind: 'try-vote', nodes });
   assert.ok(answer.kind === 'vote' && answer.granted, JSON.stringify(answer));
@@ -21,14 +21,14 @@ async function resignedFor(asking: VoteSession): Promise<readonly string[]> {
   return answer.resigned;
 }
 
-test('a vote that is merely given back says nothing', async () => {
+test('releasing a vote is not a resignation', async () => {
   const [former, next] = [await sessionOf('n1'), await sessionOf('n2')];
   assert.equal(await former.isGranted(), true);
   await release(former, false);
   assert.deepEqual(await resignedFor(next), []);
 });
 
-test('a resignation is found with the vote, whatever the name, until it is taken back', async () => {
+test('the next vote holder sees a resignation, for any node name, until it is withdrawn', async () => {
   const [former, other, next] = [await sessionOf('n1'), await sessionOf(long), await sessionOf('n2')];
   assert.equal(await former.isGranted(), true);
   await release(former, true);
@@ -38,7 +38,7 @@ test('a resignation is found with the vote, whatever the name, until it is taken
   assert.deepEqual(await resignedFor(next), [long]);
 });
 
-test('it outlasts a try in vain, and is gone with the vote, however often it was given', async () => {
+test('a resignation survives a failed vote request, and ends with a granted vote even if it was repeated', async () => {
   const [former, next] = [await sessionOf('n1'), await sessionOf('n2')];
   await release(former, true);
   await release(former, true);
@@ -46,27 +46,31 @@ test('it outlasts a try in vain, and is gone with the vote, however often it was
   assert.equal(await former.isGranted(), false);
   assert.deepEqual(await resignedFor(next), ['n1']);
   assert.equal(await former.isGranted(), true);
-  assert.equal((await locks()).length, 1, 'the vote alone');
+  assert.equal((await locks()).length, 1, 'only the vote lock is left');
 });
 
-test('one in a session that was left behind goes before that worker has the vote, though the clock takes it for the later one', async () => {
+test('a resignation in a stale session ends before its worker gets the vote, even if that session looks newer', async () => {
   const [present, left, next] = [await sessionOf(long), await sessionOf(long), await sessionOf('n2')];
   await release(present, true);
   await release(left, true);
   assert.equal(await present.isGranted(), false);
-  assert.deepEqual(await resignedFor(next), [long], 'its own stays with a vote that it did not get');
-  await until('it has the vote', () => present.isGranted());
-  assert.equal((await locks()).length, 1, 'the vote alone');
+  assert.deepEqual(
+    await resignedFor(next),
+    [long],
+    'the current session keeps its resignation after a failed vote request',
+  );
+  await until('the vote is granted', () => present.isGranted());
+  assert.equal((await locks()).length, 1, 'only the vote lock is left');
 });
 
-test('the same lock in the session of another role is none, and keeps no vote from the worker', async () => {
+test('the same lock held by another role is not a resignation, and does not block the vote', async () => {
   const [former, next] = [await sessionOf('n1'), await sessionOf('n2')];
   await release(former, true);
-  const [word] = await locks();
+  const [lock] = await locks();
   await release(former, false);
   const stranger = await voter().connect('stranger');
   try {
-    await stranger.query('select pg_advisory_lock_shared($1::int, $2::int)', [word?.classid, word?.objid]);
+    await stranger.query('select pg_advisory_lock_shared($1::int, $2::int)', [lock?.classid, lock?.objid]);
     assert.deepEqual(await resignedFor(next), []);
     assert.equal(await former.isGranted(), true);
   } finally {

@@ -1,6 +1,6 @@
 /**
- * The vote's session on real servers, without workers: what of the protocol's rules is in statements, not in decisions. The
- * schedules A9, A12, B6, B7, B8 and B10 of the protocol's review.
+ * Vote sessions on real servers, without workers. Covers the protocol rules that SQL statements enforce
+ * rather than the core: schedules A9, A12, B6, B7, B8 and B10 of the protocol review.
  */
 import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
@@ -51,18 +51,18 @@ afterEach(async () => {
 after(() => servers.remove());
 
 describe('a vote', { concurrency: false }, () => {
-  test('of one server has one holder, whatever database it is asked for in (A9)', async () => {
+  test('has one holder per server, whichever database it is requested in (A9)', async () => {
     const holder = await sessionTo('n1', 'n1');
     const elsewhere = await sessionTo('n1', 'n2', 'other');
     assert.equal(await holder.isGranted(), true);
     assert.equal(await elsewhere.isGranted(), false);
-    assert.equal(await lockCount('n1'), 1, 'what was not granted is given back');
+    assert.equal(await lockCount('n1'), 1, 'the failed request leaves no lock behind');
     await holder.answer({ kind: 'release', resigns: false, noticeTo: null });
     assert.equal(await elsewhere.isGranted(), true);
     assert.equal(await holder.isGranted(), false);
   });
 
-  test('is given back whole, however often it was taken (B8)', async () => {
+  test('is fully released, however often it was taken (B8)', async () => {
     const first = await sessionTo('n1', 'n1');
     const second = await sessionTo('n1', 'n2');
     for (let i = 0; i < 3; i++) assert.equal(await first.isGranted(), true);
@@ -71,33 +71,33 @@ describe('a vote', { concurrency: false }, () => {
     assert.equal(await second.isGranted(), true);
   });
 
-  test('ends with its session at any error (B8)', async () => {
+  test('ends with its session on any error (B8)', async () => {
     const first = await sessionTo('n1', 'n1');
     const second = await sessionTo('n1', 'n2');
     assert.equal(await first.isGranted(), true);
     const event = await first.ask({ kind: 'follow', conninfo: 'host=nowhere' });
-    assert.equal(event.kind, 'session-lost', 'a master follows nobody');
-    await until('its lock is gone', async () => (await lockCount('n1')) === 0);
+    assert.equal(event.kind, 'session-lost', 'the follow command fails on a master');
+    await until('the vote lock is gone', async () => (await lockCount('n1')) === 0);
     assert.equal(await second.isGranted(), true);
   });
 
-  test('ends when its holder is silent for the lease, and no sooner by the settings of the server (A12)', async () => {
+  test('ends after its holder is silent for lease_ttl, and server timeouts do not end it sooner (A12)', async () => {
     await servers.master.changeSettings({ idle_session_timeout: '300ms', tcp_user_timeout: '300ms' });
     const ttlMs = 2000;
     const first = await sessionTo('n1', 'n1', 'postgres', ttlMs);
     const second = await sessionTo('n1', 'n2', 'postgres', ttlMs);
-    // Longer than the server would bear it: neither has a vote yet.
+    // Stay idle for longer than the server's timeout, before either session has a vote.
     await servers.master.query('select pg_sleep(1)');
     assert.equal(await first.isGranted(), true);
     const began = performance.now();
     await until('the lock is free', () => second.isGranted(), 30_000, 50);
-    // The server's timer began before the answer to the vote was here.
+    // The server's timer started before the answer to the vote request arrived.
     const freeMs = performance.now() - began;
     assert.ok(freeMs > ttlMs - 100, `free after ${freeMs} ms`);
     await servers.master.changeSettings({ idle_session_timeout: '0', tcp_user_timeout: '0' });
   });
 
-  test('is not given while something else is in force than its files say (I5)', async () => {
+  test('is refused while the active primary_conninfo differs from the configuration files (I5)', async () => {
     const server = servers.get('n2');
     const session = await sessionTo('n2', 'n1');
     const inForce = async () => {
@@ -110,7 +110,7 @@ describe('a vote', { concurrency: false }, () => {
     assert.equal(await session.isGranted(), false);
     await until('the server has reloaded', () => session.isGranted());
     await session.answer({ kind: 'release', resigns: false, noticeTo: null });
-    // What can never come into force is no reason.
+    // A value that can never take effect, because a file is invalid, does not block the vote.
     await setTo(before);
     await server.query('select pg_reload_conf()');
     await until('the server has reloaded', async () => (await inForce()) === before);
@@ -121,32 +121,32 @@ describe('a vote', { concurrency: false }, () => {
     await server.writeSettings();
   });
 
-  test('is had only when the sessions that its worker has left behind are gone, and those of others stay (I21)', async () => {
+  test('is granted only after the stale sessions of the same worker have ended, and other sessions stay (I21)', async () => {
     const [lost, other] = [await sessionTo('n1', 'n2'), await sessionTo('n1', 'n22')];
     const next = await sessionTo('n1', 'n2');
     assert.equal(await next.isGranted(), false);
-    await until('it has the vote', () => next.isGranted());
+    await until('the vote is granted', () => next.isGranted());
     assert.equal((await lost.ask({ kind: 'renew' })).kind, 'session-lost');
     assert.deepEqual(await other.answer({ kind: 'renew' }), { kind: 'renewed' });
   });
 
-  test('shows as used just now where the server does not track activities (I21)', async () => {
+  test('shows recent activity even with track_activities = off (I21)', async () => {
     await servers.master.changeSettings({ track_activities: 'off' });
-    await until('new sessions go by it', async () => {
+    await until('new sessions have the setting', async () => {
       const rows = await servers.master.query(`select where current_setting('track_activities') = 'off'`);
       return rows.length > 0;
     });
     const [holder, other] = [await sessionTo('n1', 'n1'), await sessionTo('n1', 'n2')];
     await servers.master.query('select pg_sleep(0.3)');
     assert.equal(await holder.isGranted(), true);
-    const look = await other.answer({ kind: 'observe' });
+    const poll = await other.answer({ kind: 'observe' });
     await servers.master.changeSettings({ track_activities: 'on' });
-    assert.ok(look.kind === 'observed');
-    const silent = look.observation.workers.filter(({ silentMs }) => silentMs >= 300).map(({ name }) => name);
-    assert.deepEqual([silent, look.observation.workers.length], [['n2'], 2]);
+    assert.ok(poll.kind === 'observed');
+    const silent = poll.observation.workers.filter(({ silentMs }) => silentMs >= 300).map(({ name }) => name);
+    assert.deepEqual([silent, poll.observation.workers.length], [['n2'], 2]);
   });
 
-  test('can be had on a server that is full (B10)', async () => {
+  test('can be taken when clients use every ordinary connection (B10)', async () => {
     for (;;) {
       try {
         await clientOf('n1', 'stranger');
@@ -157,7 +157,7 @@ describe('a vote', { concurrency: false }, () => {
     }
     const session = await sessionTo('n1', 'n2');
     assert.equal(await session.isGranted(), true);
-    // The rest of the connections, those kept for superusers, are gone as well: a hold cannot be proven, and the vote stays.
+    // Use up the superuser connections too. The commit hold then cannot be proven, but the vote stays.
     const taken = /too many clients|reserved for/;
     await assert.rejects(async () => {
       for (;;) await clientOf('n1');
@@ -179,15 +179,15 @@ async function versionHere(): Promise<number> {
 async function pause(on: boolean): Promise<void> {
   const before = await versionHere();
   await servers.master.query('update pgkeeper.cluster_plan set pause = $1', [on ? 'on' : 'off']);
-  await until('it is replayed', async () => (await versionHere()) > before);
+  await until('n2 has replayed the change', async () => (await versionHere()) > before);
 }
 
-test("an operator's word on a pause means that one, however long the session stays open", async () => {
+test("an operator's resume request applies to one pause only, however long the session stays open", async () => {
   const session = await sessionTo('n2', 'n2');
   const isOverruled = async () => {
-    const look = await session.answer({ kind: 'observe' });
-    assert.ok(look.kind === 'observed');
-    return look.observation.overruled;
+    const poll = await session.answer({ kind: 'observe' });
+    assert.ok(poll.kind === 'observed');
+    return poll.observation.overruled;
   };
   await pause(true);
   const operator = await clientOf('n2');
@@ -199,7 +199,7 @@ test("an operator's word on a pause means that one, however long the session sta
   await pause(false);
 });
 
-test('for a promotion clients at work are ended, but no idle one, and no operator by whose word it happens', async () => {
+test('a promotion terminates busy clients, but not idle ones or the operator who requested it', async () => {
   const [busy, idle] = [await clientOf('n2'), await clientOf('n2')];
   const [failover, resume] = [await clientOf('n2'), await clientOf('n2')];
   for (const client of [busy, failover, resume]) await client.query('begin');
@@ -211,13 +211,13 @@ test('for a promotion clients at work are ended, but no idle one, and no operato
   for (const client of [idle, failover, resume]) await client.query('select');
 });
 
-test('the word of a failover ends no pause of a row that is newer than what the operator was told (I29)', async () => {
-  const word = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
-  await assert.rejects(lendWord(await clientOf('n2'), word), /has changed meanwhile/);
+test('a failover request does not end a pause that is newer than the cluster state the operator saw (I29)', async () => {
+  const request = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
+  await assert.rejects(lendWord(await clientOf('n2'), request), /has changed meanwhile/);
   assert.equal(await lockCount('n2'), 0);
 });
 
-test('who accepts a loss in psql is warned of the master, in a pause alone', async () => {
+test('failover_here(true) warns about the unfenced master, only during a pause', async () => {
   const operator = await clientOf('n2');
   const warnings: unknown[] = [];
   operator.on('notice', ({ severity, message }) => severity === 'WARNING' && warnings.push(message));
@@ -231,7 +231,7 @@ test('who accepts a loss in psql is warned of the master, in a pause alone', asy
 });
 
 describe('a standby whose master is gone', { concurrency: false }, () => {
-  test('shows its registry while its dead master holds a table of it locked (B7)', async () => {
+  test('can read its registry while a lock of the dead master is held on a registry table (B7)', async () => {
     const locker = await clientOf('n1');
     await locker.query('begin; lock table pgkeeper.node_info, pgkeeper.events in access exclusive mode');
     await servers.master.query('checkpoint');
@@ -243,13 +243,13 @@ describe('a standby whose master is gone', { concurrency: false }, () => {
     });
     servers.master.kill();
     const session = await sessionTo('n2', 'n2');
-    const look = await session.answer({ kind: 'observe' });
-    assert.equal(look.kind === 'observed' && look.observation.registry?.master, 'n1');
+    const poll = await session.answer({ kind: 'observe' });
+    assert.equal(poll.kind === 'observed' && poll.observation.registry?.master, 'n1');
     assert.equal(await session.isGranted(), true);
   });
 
-  test('is promoted though an old query holds up its replay (B6)', async () => {
-    // A killed postmaster is in the way until somebody has taken notice of its end.
+  test('is promoted although an old query blocks its replay (B6)', async () => {
+    // A killed postmaster blocks the start until its process has been reaped.
     await until('the master is up again', () => servers.master.start().then(() => true), 30_000, 200);
     await servers.master.query('create table t as select generate_series(1, 1000) as i');
     await servers.untilStreaming('n2');
@@ -274,9 +274,9 @@ describe('a standby whose master is gone', { concurrency: false }, () => {
       conninfo: 'fallback_application_name=pgkeeper:2',
       names: null,
     });
-    const look = () => session.answer({ kind: 'observe', wait: { kind: 'writable' } });
-    await until('it is writable', async () => {
-      const answer = await look();
+    const poll = () => session.answer({ kind: 'observe', wait: { kind: 'writable' } });
+    await until('n2 is writable', async () => {
+      const answer = await poll();
       return answer.kind === 'observed' && !answer.observation.inRecovery;
     });
   });
