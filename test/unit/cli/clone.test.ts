@@ -1,4 +1,4 @@
-/** `pgkeeper clone`: what is found before the copy, and how long the new standby is waited for. */
+/** `pgkeeper clone`: the checks before the copy, and the wait for the new standby. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ import { markUnfinished } from '../../../src/process/copy/unfinished-data.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
 import { giveAway } from '../../support/owned-files.js';
 
-test('a standby is waited for as long as it gets on, and no longer', async () => {
+test('clone waits for a standby only while it makes progress', async () => {
   const timeoutMs = 300;
   const started = performance.now();
   const waitedMs = () => performance.now() - started;
@@ -31,7 +31,7 @@ test('a standby is waited for as long as it gets on, and no longer', async () =>
 const connections: Limit = { name: 'max_connections', value: 300, initial: 100, copied: false };
 const locks: Limit = { name: 'max_locks_per_transaction', value: 64, initial: 64, copied: false };
 
-test('a configuration that allows less than the master is refused with the line that mends it', () => {
+test('a limit lower than the master’s is refused, with the flag that fixes it', () => {
   const dataDirectory = mkdtempSync(join(tmpdir(), 'pgkeeper-limits-'));
   const entry = { name: 'max_connections', value: '100', path: 'postgresql.conf', line: 1 };
   const judge = (limit: Limit, set: Record<string, string> = {}, keeps = true, entries = [entry]) =>
@@ -49,11 +49,15 @@ test('a configuration that allows less than the master is refused with the line 
     assert.throws(() => judge(connections, {}, true, []), low, 'by default');
     judge(connections, { max_connections: '300' });
     judge(connections, {}, true, [{ ...entry, value: '400' }]);
-    // The source's own configuration comes along, or the part of it that ALTER SYSTEM has written.
+    // The copy brings the source's configuration, or at least its ALTER SYSTEM settings.
     judge(connections, {}, false);
     judge({ ...connections, copied: true });
     writeFileSync(join(dataDirectory, 'postgresql.auto.conf'), '');
-    assert.throws(() => judge({ ...connections, copied: true }), low, 'the one that is here stays');
+    assert.throws(
+      () => judge({ ...connections, copied: true }),
+      low,
+      'the local postgresql.auto.conf is kept',
+    );
   } finally {
     rmSync(dataDirectory, { recursive: true });
   }
@@ -70,11 +74,15 @@ test('a copy that the other nodes could not reach is refused', () => {
   judge('10.0.0.9', null);
   assert.throws(() => judge(null), /could not reach this one at 10\.0\.0\.4: .* 'localhost'/);
   assert.throws(() => judge('127.0.0.1,10.0.0.9'), /'127\.0\.0\.1,10\.0\.0\.9'/);
-  assert.throws(() => judge(null, '10.0.0.4', false), /'10\.0\.0\.1'/, 'that of the source comes along');
+  assert.throws(
+    () => judge(null, '10.0.0.4', false),
+    /'10\.0\.0\.1'/,
+    'the copy inherits the source’s listen_addresses',
+  );
   assert.throws(() => judge('localhost', null), /could not reach this one: /);
 });
 
-test('what is no data directory is not replaced, whatever is forced; half a copy of our own is', async () => {
+test('--force replaces an unfinished copy, but never a folder that is not a data directory', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'pgkeeper-target-'));
   const owner = ownerOfServers();
   const judge = async (name: string, isHalf: boolean) => {

@@ -1,4 +1,4 @@
-/** Connection flags, PG* variables and conninfo in one. */
+/** How connection flags, PG* variables and a conninfo combine, and how errors are reported. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { conninfoOf, conninfoProblem } from '../../../src/cli/connection/connection-options.js';
@@ -17,12 +17,12 @@ test("psql's flags become a conninfo", () => {
   assert.equal(conninfoOf({ username: "o'neil x" }), "user='o\\'neil x'");
 });
 
-test('in a conninfo or URI given with -d the keywords count more than the flags', () => {
+test('keywords in a conninfo or URI given with -d override the flags', () => {
   assert.equal(conninfoOf({ dbname: 'host=a dbname=x', host: 'b', port: '2' }), 'host=a dbname=x port=2');
   assert.equal(conninfoOf({ dbname: 'postgresql://u@a:5/x', port: '2' }), 'user=u dbname=x host=a port=5');
 });
 
-test('a conninfo that cannot be read ends with the exit code of wrong usage, and masks what may be a password', () => {
+test('an invalid conninfo is a usage error, and a possible password is masked', () => {
   const failing = () => conninfoOf({ dbname: 'host=a password=my secret' });
   assert.throws(failing, (error: unknown) => {
     assert.ok(error instanceof CommandFailure);
@@ -32,7 +32,7 @@ test('a conninfo that cannot be read ends with the exit code of wrong usage, and
   });
 });
 
-test('a misspelt keyword is shown where no password can be meant', () => {
+test('a misspelt keyword is shown unless it may be part of a password', () => {
   assert.match(conninfoProblem('hots=a', 'invalid connection option "hots"'), /"hots"/);
   assert.doesNotMatch(conninfoProblem('password=a b=c', 'invalid connection option "b"'), /"b"/);
 });
@@ -47,7 +47,7 @@ test('several hosts are tried one by one, with their ports', () => {
   ]);
 });
 
-test("the driver's words become an operator's", () => {
+test('driver errors are reworded for the operator', () => {
   const text = (kind: Parameters<typeof failureText>[0]['kind'], message: string) =>
     failureText({ kind, message });
   assert.equal(text('refused', 'connect ECONNREFUSED 10.0.0.1:5432'), 'connection refused by 10.0.0.1:5432');
@@ -60,16 +60,16 @@ test("the driver's words become an operator's", () => {
   );
 });
 
-test('what the registry refuses has the exit code of its kind', () => {
+test('SQLSTATEs of the registry map to exit codes', () => {
   const codeOf = (code: string) => sqlFailure(Object.assign(new Error('no'), { code })).exitCode;
   assert.equal(codeOf('55000'), 4, 'refused for safety');
   assert.equal(codeOf('25006'), 4, 'on a standby');
   assert.equal(codeOf('22023'), 2, 'a bad value');
   assert.equal(codeOf('42622'), 2, 'a name too long');
   assert.equal(codeOf('08006'), 3, 'the other server does not answer');
-  assert.equal(codeOf('55P03'), 5, 'a lock was not to be had in time');
+  assert.equal(codeOf('55P03'), 5, 'lock timeout');
   assert.equal(codeOf('42710'), 4, 'registered already');
-  assert.equal(codeOf('42501'), 1, 'a missing right');
+  assert.equal(codeOf('42501'), 1, 'a missing privilege');
 });
 
 test('detail and hint of the server are kept, a missing registry is explained', () => {

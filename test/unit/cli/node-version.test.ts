@@ -1,17 +1,17 @@
-/** On a Node.js that is too old the program says so at once. */
+/** The program refuses an unsupported Node.js version at startup. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { program } from '../../support/command-line.js';
 
-/** This Node.js under the number of another version. */
+/** Runs the program with a faked Node.js version number. */
 function runAs(version: string) {
   const disguise = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '${version}' } });`;
   const loader = `data:text/javascript,${encodeURIComponent(disguise)}`;
   return spawnSync(process.execPath, ['--import', loader, program, '--version'], { encoding: 'utf8' });
 }
 
-test('a Node.js that is too old is refused before anything else, with what to do', () => {
+test('an old Node.js is refused first, with upgrade advice', () => {
   for (const version of ['18.20.8', '20.18.3']) {
     const { status, stdout, stderr } = runAs(version);
     assert.equal(status, 2, stderr);
@@ -20,7 +20,7 @@ test('a Node.js that is too old is refused before anything else, with what to do
   }
 });
 
-test('the oldest one that will do is taken', () => {
+test('the oldest supported Node.js is accepted', () => {
   const { status, stdout, stderr } = runAs('20.19.0');
   assert.equal(status, 0, stderr);
   assert.match(stdout, /^\d+\.\d+\.\d+\n$/);

@@ -8,7 +8,7 @@ import { counted, formatBytes, tableLines, wrapped } from '../../../src/cli/term
 import { environment, program } from '../../support/command-line.js';
 import { type Row, ScriptedServer } from '../../support/scripted-server.js';
 
-test('columns are as wide as their widest cell, numbers to the right, what is missing is a dash', () => {
+test('tables fit their widest cell, right-align numbers and show null as a dash', () => {
   assert.deepEqual(
     tableLines(
       ['NAME', 'SIZE', 'OK'],
@@ -21,11 +21,11 @@ test('columns are as wide as their widest cell, numbers to the right, what is mi
   );
 });
 
-test('a table without rows is its headings', () => {
+test('an empty table shows only its headings', () => {
   assert.deepEqual(tableLines(['A', 'B'], []), ['A  B']);
 });
 
-test('bytes are shown in the unit a person would choose', () => {
+test('byte counts are shown in a readable unit', () => {
   assert.equal(formatBytes(0), '0 B');
   assert.equal(formatBytes(1023), '1023 B');
   assert.equal(formatBytes(1536), '1.5 kB');
@@ -40,7 +40,7 @@ test('long sentences are wrapped at blanks and no word is lost', () => {
   assert.equal(lines.map((line) => line.trim()).join(' '), text);
 });
 
-test('one thing is not plural', () => {
+test('a count of one takes the singular', () => {
   assert.equal(counted(1, 'problem'), '1 problem');
   assert.equal(counted(0, 'problem'), '0 problems');
 });
@@ -54,7 +54,7 @@ function eventsFor(statement: string): readonly Row[] {
   return Array.from({ length: eventCount }, (_, id) => ({ id: String(id), ...row }));
 }
 
-test('a reader may take its time: it gets every line, and the command ends when it has gone', async () => {
+test('a slow reader gets every line, and the command exits when the reader closes the pipe', async () => {
   const server = await ScriptedServer.start({ answer: eventsFor });
   const args = [program, 'events', '--limit', String(eventCount), '-d', server.conninfo];
   const run = () =>
@@ -64,7 +64,7 @@ test('a reader may take its time: it gets every line, and the command ends when 
     const closed = once(slow, 'close');
     let lines = 0;
     for await (const chunk of slow.stdout) {
-      // As a person who reads the first page.
+      // Pause like a person who reads the first page.
       if (lines === 0) await delay(1000);
       lines += String(chunk).split('\n').length - 1;
     }

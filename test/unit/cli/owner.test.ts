@@ -1,4 +1,4 @@
-/** Commands that are run as another user than the server's owner. */
+/** Hints for commands that are run by a user other than the server's owner. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import { unreachable } from '../../../src/cli/connection/session.js';
 
 const nowhere = { host: '/nowhere', port: 5432, user: 'root' };
 
-test('root without a role is told to be the owner of the server, anybody else is not', () => {
+test('only root without a role is advised to run the command as the server’s owner', () => {
   const root = { uid: 0, command: 'status' };
   assert.match(
     ownerHint(nowhere, null, root) ?? '',
@@ -24,7 +24,7 @@ test('root without a role is told to be the owner of the server, anybody else is
   assert.equal(ownerHint(nowhere, null, { ...root, uid: 26 }), null, 'not root');
 });
 
-test('the owner is that of the data directory, where it is known, and not root', () => {
+test('the owner is taken from the data directory, unless that is missing or belongs to root', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-owner-'));
   try {
     const { uid } = statSync(folder);
@@ -33,7 +33,7 @@ test('the owner is that of the data directory, where it is known, and not root',
     const own = { uid: uid + 1, command: 'rejoin' };
     const owner = uid === 0 ? 'postgres' : userNameOf(uid);
     assert.ok(strangersHint(folder, own)?.includes(`sudo -u ${owner} pgkeeper rejoin`));
-    assert.equal(strangersHint(folder, { ...own, uid }), null, 'his own');
+    assert.equal(strangersHint(folder, { ...own, uid }), null, 'the caller owns the directory');
     assert.equal(strangersHint(folder, { ...own, uid: 0 }), null, 'root may read it');
     assert.equal(strangersHint(undefined, own), null);
   } finally {
@@ -41,13 +41,13 @@ test('the owner is that of the data directory, where it is known, and not root',
   }
 });
 
-test('a user is called by its name, and by its number where it has none', () => {
+test('a user is shown by name, or by uid if there is no name', () => {
   const passwd = 'root:x:0:0::/:/bin/sh\npostgres:x:26:26::/var/lib/pgsql:/bin/sh\n';
   assert.equal(userNameOf(26, passwd), 'postgres');
   assert.equal(userNameOf(27, passwd), "'#27'");
 });
 
-test('the hint comes with the failure to be let in, and with no other', {
+test('the hint is added only to authentication failures', {
   skip: process.getuid?.() !== 0,
 }, () => {
   const conninfo = 'host=/nowhere user=root';

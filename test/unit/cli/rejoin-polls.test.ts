@@ -1,4 +1,4 @@
-/** `pgkeeper rejoin` beside a server that still replays its WAL: recognised, and waited for however long that takes. */
+/** `pgkeeper rejoin` recognises a server that is still replaying WAL, and waits for it. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ after(() => rmSync(folder, { recursive: true }));
 
 const replaying = ['57P03', 'the database system is starting up'] as const;
 
-/** Refuses each connection with the next of these errors, the last one again and again. */
+/** Refuses each connection with the next of these errors. The last error repeats. */
 async function refusing(
   errors: readonly (readonly [sqlState: string, message: string])[],
   use: (conninfo: string, connections: () => number) => Promise<void>,
@@ -41,7 +41,7 @@ async function refusing(
   }
 }
 
-test('a crash recovery may take its time as long as it gets on, and no longer', async () => {
+test('rejoin waits for crash recovery only while it makes progress', async () => {
   const timeoutMs = 1;
   await refusing([replaying], async (conninfo, connections) => {
     const progress = () => `startup recovering ${Math.min(connections(), 3)}`;
@@ -51,7 +51,7 @@ test('a crash recovery may take its time as long as it gets on, and no longer', 
   });
 });
 
-test('a server that replays may be waited for only where its files make it a fenced standby', async () => {
+test('rejoin waits for a recovering server only if its files make it a fenced standby', async () => {
   await refusing([replaying], async (conninfo) => {
     writeFileSync(join(folder, 'postgresql.auto.conf'), "port = '1'\n");
     assert.equal(await comesUpFenced(conninfo, folder), false);
@@ -63,7 +63,7 @@ test('a server that replays may be waited for only where its files make it a fen
   );
 });
 
-test('who was taken out of the registry is told to add the node, and not to start a worker for nothing', () => {
+test('for a removed node, the next step is add-node instead of starting the worker', () => {
   assert.equal(nextStep('n2', registry), 'start its worker now');
   assert.match(nextStep('n9', registry), /n9 is no longer a node .* pgkeeper add-node n9 CONNINFO/);
   assert.equal(nextStep('n9', null), 'start its worker now');

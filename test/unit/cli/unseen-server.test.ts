@@ -1,4 +1,4 @@
-/** A worker ends when it cannot see the processes of its server, but not when that server has just been stopped. */
+/** A worker exits if it cannot see its server's processes, but not if the server has just been stopped. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,10 +19,10 @@ function sessionThatAnswers(times: number): pg.Client {
   return { query } as unknown as pg.Client;
 }
 
-test('a backend that answers and is not among the processes is unseen', async () => {
+test('a backend that answers but is missing from the process list counts as invisible', async () => {
   assert.equal(await isSeen(sessionThatAnswers(2), dataDirectory), false);
 });
 
-test('a backend that has ended meanwhile proves nothing', async () => {
+test('a backend that has exited in the meantime proves nothing', async () => {
   await assert.rejects(isSeen(sessionThatAnswers(1), dataDirectory), /the session has ended/);
 });

@@ -1,4 +1,7 @@
-/** Which names a master takes for those of people while a row that asks for less is on its way (I10). */
+/**
+ * Whether a master treats a changed synchronous_standby_names as the operator's edit while it is weakening
+ * the synchronous set (I10).
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
@@ -13,7 +16,7 @@ import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const wish = 'ANY 1 (n2)';
 
-/** What the master does about empty names in that phase of the change to "degraded". */
+/** How the master reacts to an empty setting in this phase of the change to "degraded". */
 function seesEmptyNamesIn(phase: SyncChange['phase']) {
   const k = newKeeper(settingsOfN1, 0);
   const registry = { ...rowOf(5, 'n1'), syncWish: wish, syncMembers: ['n2'], syncWished: 1 };
@@ -39,13 +42,13 @@ function seesEmptyNamesIn(phase: SyncChange['phase']) {
   return { wish: master.wishText, commands };
 }
 
-test('before the row is established they are a new wish, and give way to the hold', () => {
+test('before the cluster state is established, an empty setting is the operator’s and triggers the commit hold', () => {
   assert.deepEqual(seesEmptyNamesIn('establish'), {
     wish: '',
     commands: [{ kind: 'set-names', names: holdNames }],
   });
 });
 
-test('after it they are its own, though the answer said that they did not show: sync stays wished', () => {
+test('afterwards an empty setting is the master’s own change, and the desired configuration stays', () => {
   assert.deepEqual(seesEmptyNamesIn('apply'), { wish, commands: [] });
 });

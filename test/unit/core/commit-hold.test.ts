@@ -1,4 +1,7 @@
-/** A claim that does not succeed at once holds commits, and must not cost the user's synchronous_standby_names. */
+/**
+ * A claim that does not succeed at once sets the commit hold, but must not lose the user's
+ * synchronous_standby_names.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdMeanwhile, startElection } from '../../../src/core/election/election-round.js';
@@ -8,7 +11,10 @@ import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { step } from '../../../src/core/step.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-/** What a claim of n1 sets there, a master whose row says so much of synchronous replication. */
+/**
+ * The values of synchronous_standby_names that a claim by n1 sets, given the current and the recorded
+ * setting.
+ */
 function namesSet(names: string, syncWish: string, since: number | null = 0): readonly string[] {
   const k = newKeeper(settingsOfN1, 0);
   k.registry = { ...rowOf(3, 'n1'), syncWish };
@@ -27,12 +33,12 @@ function namesSet(names: string, syncWish: string, since: number | null = 0): re
   );
 }
 
-test('names that no row knows of stay: they are the user’s own, and the only place where his wish stands', () => {
+test('a setting that the cluster state has not recorded is kept, because it is the only copy', () => {
   assert.deepEqual(namesSet('ANY 1 (n2, n3)', ''), []);
   assert.deepEqual(namesSet('', ''), ['pgkeeper_hold']);
   assert.deepEqual(namesSet('ANY 1 (n2)', 'ANY 1 (n2, n3)'), ['pgkeeper_hold']);
 });
 
-test('a claim without an end holds commits whatever is set: nothing else would ever end them', () => {
+test('a claim without a deadline always sets the commit hold, because nothing else would stop commits', () => {
   assert.deepEqual(namesSet('FIRST 1 (barman)', '', null), ['pgkeeper_hold']);
 });

@@ -19,7 +19,7 @@ function keywords(text: string): Readonly<Record<string, string>> {
   return parsed.kind === 'parsed' ? Object.fromEntries(parsed.keywords) : {};
 }
 
-test('key/value form: quotes, escapes, blanks around the sign, the last of one keyword wins', () => {
+test('key/value form: quotes, escapes, spaces around =, and the last duplicate wins', () => {
   assert.deepEqual(keywords(`host = a port=1 port=2 password='it\\'s \\\\ x'`), {
     host: 'a',
     port: '2',
@@ -38,7 +38,7 @@ test('URI form: several hosts, IPv6, percent-encoding, parameters', () => {
   });
 });
 
-test('what libpq refuses is refused, with the keyword but without a value', () => {
+test('strings that libpq rejects are rejected', () => {
   for (const text of [
     'host',
     'hots=a',
@@ -50,7 +50,7 @@ test('what libpq refuses is refused, with the keyword but without a value', () =
   }
 });
 
-test('what is written is read back the same', () => {
+test('formatting and parsing round-trip', () => {
   const values = fc.dictionary(
     fc.constantFrom('host', 'user', 'password', 'dbname', 'options'),
     fc.string({ minLength: 1, unit: 'grapheme' }),
@@ -91,7 +91,7 @@ test('no secret survives masking, in either form and however it is quoted', () =
     assert.equal(maskConninfo(text), masked);
 });
 
-test('a registered conninfo must lead a worker to one server, and a refusal names the keyword', () => {
+test('a registered conninfo must point to one server, and a refusal names the keyword', () => {
   for (const words of [
     'gssencmode=require',
     'sslcertmode=require',
@@ -122,7 +122,7 @@ test('the hostaddr of a service cannot lead a standby back to its old master', (
   assert.deepEqual(stopped, { service: 'old', host: '/pgkeeper-no-server', hostaddr: '' });
 });
 
-test('a changed password of the registry goes to who streams with its role, and to nobody else', () => {
+test('a changed registry password reaches only standbys that stream as that role', () => {
   const target = {
     name: 'n3',
     kind: 'node' as const,
@@ -134,7 +134,7 @@ test('a changed password of the registry goes to who streams with its role, and 
     keywords(followConninfo({ ...target, name: 'n2' }, present, target, ''))['password'];
   assert.equal(passwordAfter('host=n3 user=k password=old'), 'new');
   assert.equal(passwordAfter('host=n3 user=rep password=old'), 'old');
-  assert.equal(passwordAfter('host=n3 user=k'), undefined, 'it has it from ~/.pgpass, or needs none');
+  assert.equal(passwordAfter('host=n3 user=k'), undefined, 'the password is in ~/.pgpass, or none is needed');
 });
 
 test('a re-pointed standby keeps its own credentials and carries the ballot', () => {
@@ -160,7 +160,7 @@ test('a re-pointed standby keeps its own credentials and carries the ballot', ()
     application_name: 'n2',
     fallback_application_name: 'pgkeeper:7',
   });
-  // An address beside the name goes along: the name need not resolve everywhere.
+  // hostaddr is copied along with host, because the name may not resolve everywhere.
   const known = { ...voter('n3'), conninfo: 'host=n3 hostaddr=10.0.0.3 port=6000' };
   const byAddress = keywords(followConninfo(voter('n2'), 'host=old hostaddr=10.0.0.9', known, ballotText(7)));
   assert.deepEqual([byAddress['host'], byAddress['hostaddr']], ['n3', '10.0.0.3']);
@@ -172,10 +172,10 @@ test('a re-pointed standby keeps its own credentials and carries the ballot', ()
   assert.equal(ballotOf(withKeywords(text, { fallback_application_name: 'psql' })), 0);
 });
 
-test('a ballot tells of which promotion a timeline without a row is', () => {
+test('a ballot records which epoch created a timeline that the cluster state does not list', () => {
   const marked = `host=/x fallback_application_name=${ballotText(7, [{ timeline: 2, epoch: 5 }])}`;
   assert.deepEqual([ballotOf(marked), originOf(marked, 1), originOf(marked, 2)], [7, 7, 5]);
-  assert.equal(originOf(marked, 3), 0, 'the promotion told of may have passed over a number');
+  assert.equal(originOf(marked, 3), 0, 'the recorded promotion may have skipped a timeline number');
   const plain = `host=n3 fallback_application_name=${ballotText(7)}`;
   assert.deepEqual([ballotOf(plain), originOf(plain, 2), originOf('host=n3', 2)], [7, 7, 0]);
   assert.equal(ballotOf(fencedConninfo(marked)), 7);
@@ -183,28 +183,36 @@ test('a ballot tells of which promotion a timeline without a row is', () => {
   const asked = [{ timeline: 2, epoch: 7, promisedBy: 1766600000000 }];
   const promised = `host=/x fallback_application_name=${ballotText(7, asked)}`;
   assert.deepEqual(toldOrigins(promised), asked);
-  assert.deepEqual(toldOrigins(fencedConninfo(promised)), [], 'it makes no timeline any more');
-  assert.equal(originOf(fencedConninfo(promised), 2), 7, 'and of one that it made all is told');
+  assert.deepEqual(toldOrigins(fencedConninfo(promised)), [], 'a fenced server creates no further timeline');
+  assert.equal(
+    originOf(fencedConninfo(promised), 2),
+    7,
+    'the origin of a timeline that it did create is still known',
+  );
   const outlived = `host=/x fallback_application_name=${ballotText(8, asked)}`;
-  assert.deepEqual(toldOrigins(fencedConninfo(outlived)), [{ timeline: 2, epoch: 7 }], 'it may have made it');
+  assert.deepEqual(
+    toldOrigins(fencedConninfo(outlived)),
+    [{ timeline: 2, epoch: 7 }],
+    'it may have created the timeline',
+  );
   const both = `host=/x fallback_application_name=${ballotText(7, [
     { timeline: 2, epoch: 5 },
     { timeline: 3, epoch: 7 },
   ])}`;
   assert.deepEqual([originOf(both, 2), originOf(both, 3)], [5, 7]);
   const twice = `host=/x fallback_application_name=${ballotText(7, [{ timeline: 2, epoch: 5 }, ...asked])}`;
-  assert.equal(originOf(twice, 2), 0, 'followed or made here: that does not show');
+  assert.equal(originOf(twice, 2), 0, 'unknown whether the timeline was followed or created here');
   assert.deepEqual([ballotOf(fencedConninfo(both)), originOf(fencedConninfo(both), 2)], [7, 5]);
   assert.deepEqual(
     toldOrigins(fencedConninfo(both)),
     [{ timeline: 2, epoch: 5 }],
-    'only what it has is told of a dead one',
+    'a fenced server records only the timelines that it has',
   );
   assert.equal(fencedConninfo('host=n3 user=u'), 'host=/pgkeeper-no-server user=u');
   assert.equal(fencedConninfo(''), '');
 });
 
-test('what a node streams with outlives the times when it follows nobody', () => {
+test('a node keeps its replication credentials while it has no upstream', () => {
   const voter = (name: string) => ({
     name,
     kind: 'node' as const,
@@ -231,7 +239,7 @@ test('what a node streams with outlives the times when it follows nobody', () =>
     application_name: 'n2',
     fallback_application_name: 'pgkeeper:9',
   });
-  // One without a user would be the user of the system: what the master streams with, or the registry's, is better.
+  // Without a user, libpq would take the OS user. Prefer the master's replication user, then the registry's.
   const bare = nowhereConninfo({ name: 'n2' }, '', ballotText(8));
   const follow = (targetsOwn: string) =>
     keywords(followConninfo(voter('n2'), bare, voter('n3'), ballotText(9), targetsOwn));
@@ -243,7 +251,7 @@ test('what a node streams with outlives the times when it follows nobody', () =>
   );
 });
 
-test('WAL positions are 64 bit and come back as PostgreSQL writes them', () => {
+test('64-bit WAL positions round-trip in PostgreSQL’s format', () => {
   fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), (position) => {
       const text = `${(position >> 32n).toString(16).toUpperCase()}/${(position & 0xffffffffn).toString(16).toUpperCase()}`;

@@ -43,7 +43,7 @@ function stall({
     ingestDiskStall(keeper, turn, { kind: 'disk-stalled', path: '/wal', forMs, deviceIdle });
   return {
     stops: turn.effects.filter(({ kind }) => kind === 'retire-server').length,
-    said: String(turn.reasons[0]?.details['action'] ?? ''),
+    action: String(turn.reasons[0]?.details['action'] ?? ''),
     lines: turn.reasons.length,
   };
 }
@@ -55,14 +55,14 @@ test('a master is stopped, once, when its disk has accepted no write for T', () 
 
 test('a short stall, and a slow disk on which WAL is still written, change nothing', () => {
   for (const outcome of [stall({ forMs: T - 1 }), stall({ walMovedMsAgo: T - 1 })])
-    assert.deepEqual(outcome, { stops: 0, said: '', lines: 0 });
+    assert.deepEqual(outcome, { stops: 0, action: '', lines: 0 });
 });
 
-test('a master that nobody could replace keeps running, and says so once', () => {
+test('a master that no standby could replace keeps running, and logs that once', () => {
   for (const options of [{ reachable: ['n2'] }, { priority: 0 }, { row: { syncNeeded: 0 } }]) {
-    const { stops, said, lines } = stall(options);
+    const { stops, action, lines } = stall(options);
     assert.deepEqual([stops, lines], [0, 1]);
-    assert.match(said, /no standby could take over/);
+    assert.match(action, /no standby could take over/);
   }
 });
 

@@ -1,4 +1,4 @@
-/** A node may have any name, also that of a step of an election. */
+/** A node may have any name, even that of an election step. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { mayHaveLeftRecovery, startElection } from '../../../src/core/election/election-round.js';
@@ -9,7 +9,7 @@ import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 for (const name of ['promote', 'stopped', 'rivals']) {
-  test(`re-pointing a node called ${name} takes no step of the election`, () => {
+  test(`re-pointing a node called ${name} does not advance the election`, () => {
     const registry = rowOf(1, 'n2');
     const [self, other] = registry.voters;
     assert.ok(self !== undefined && other !== undefined);

@@ -1,4 +1,7 @@
-/** Another server under the conninfo of a node: told once, and again when it is yet another one or the right one was there between. */
+/**
+ * A wrong server at a node's address is reported once. It is reported again if it changes, or if the right
+ * server answered in between.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -11,8 +14,8 @@ import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const registry = rowOf(3, 'n1');
 
-/** What is told when n2's conninfo shows these servers, one look after the other. */
-function toldOf(...shown: readonly Partial<Observation>[]): readonly string[] {
+/** The messages that are logged when successive polls of n2 return these observations. */
+function messagesFor(...shown: readonly Partial<Observation>[]): readonly string[] {
   const k = newKeeper(settingsOfN1, 0);
   k.registry = registry;
   const link = newLink('n2', 0);
@@ -37,19 +40,19 @@ const right = { nodeName: 'n2' };
 const renamed = { nodeName: 'n9', startedAt: 2 };
 const ofAnotherCluster = { nodeName: 'n2', systemIdentifier: '8' };
 
-test('a node whose server was renamed is told of once, however long it lasts', () => {
-  const told = toldOf(renamed, renamed, renamed, renamed);
-  assert.equal(told.length, 1);
-  assert.match(told[0] ?? '', /in the place of n2 \(system identifier 7, pg_keeper\.node_name n9\)/);
+test('a renamed server is reported only once', () => {
+  const messages = messagesFor(renamed, renamed, renamed, renamed);
+  assert.equal(messages.length, 1);
+  assert.match(messages[0] ?? '', /in the place of n2 \(system identifier 7, pg_keeper\.node_name n9\)/);
 });
 
-test('what changes is told anew', () => {
-  assert.equal(toldOf(renamed, ofAnotherCluster, ofAnotherCluster, renamed).length, 3);
-  assert.equal(toldOf(renamed, right, right, renamed).length, 2);
+test('a change of the wrong server is reported again', () => {
+  assert.equal(messagesFor(renamed, ofAnotherCluster, ofAnotherCluster, renamed).length, 3);
+  assert.equal(messagesFor(renamed, right, right, renamed).length, 2);
   assert.deepEqual(
-    toldOf(right, { ...renamed, startedAt: 0 }),
+    messagesFor(right, { ...renamed, startedAt: 0 }),
     [],
     'renamed by a reload: it is the same server',
   );
-  assert.deepEqual(toldOf(right, {}, right), [], 'a server without a name of its own may be n2');
+  assert.deepEqual(messagesFor(right, {}, right), [], 'a server without a node name may be n2');
 });

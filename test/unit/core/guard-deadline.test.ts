@@ -1,4 +1,4 @@
-/** What the guard is told in each role: when a server has to end without its worker, and when it must be left alone. */
+/** The guard's orders in each role: when it must kill a server whose worker is gone, and when it must not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { enterPhase, startElection } from '../../../src/core/election/election-round.js';
@@ -15,7 +15,7 @@ const renewedAt = 100_000;
 const marginMs = 500;
 const leaseEnd = renewedAt + settingsOfN1.leaseTtlMs - marginMs;
 
-/** A master of that many voters which has just renewed every vote. */
+/** A master in a cluster of `voters` voters that has just renewed every vote. */
 function keeper(voters: number, syncNeeded: number, put: (k: Keeper) => void = () => undefined): Keeper {
   const k = newKeeper(settingsOfN1, 0);
   k.now = renewedAt;
@@ -53,12 +53,12 @@ function endsAt(order: GuardOrder): number {
   return order.at;
 }
 
-test('a master is ended half a margin after its lease, with sync in effect after T', () => {
+test('the guard kills a master half a margin after its lease ends, or after T with sync on', () => {
   assert.equal(endsAt(guardOrder(keeper(3, 0))), leaseEnd + marginMs / 2);
   assert.equal(endsAt(guardOrder(keeper(3, 1))), leaseEnd + 5000 + marginMs / 2);
 });
 
-test('with sync off a server that fell silent is ended before others have not seen it for T', () => {
+test('with sync off, a silent server is killed before the others have missed it for T', () => {
   const silentAt = renewedAt - 6000;
   const silent = (k: Keeper) => {
     for (const link of k.links.values()) link.lastAlive = silentAt;
@@ -67,7 +67,7 @@ test('with sync off a server that fell silent is ended before others have not se
   assert.equal(endsAt(guardOrder(keeper(3, 1, silent))), silentAt + 15_000 + marginMs / 2);
 });
 
-test('nobody else can be master of a cluster with one voter: its server is never ended', () => {
+test('the guard never kills the server of a cluster with one voter', () => {
   assert.equal(guardOrder(keeper(1, 0)).kind, 'stand-down');
   const joined = keeper(1, 0, (k) => {
     const { registry } = k;
@@ -76,11 +76,11 @@ test('nobody else can be master of a cluster with one voter: its server is never
   assert.equal(guardOrder(joined).kind, 'end-at', 'a second node is about to vote');
 });
 
-test('two voters may be two masters, so they have a guard', () => {
+test('two voters could produce two masters, so the guard is armed', () => {
   assert.equal(guardOrder(keeper(2, 0)).kind, 'end-at');
 });
 
-/** A claim that began when the votes of the worker before were lost, and holds so many of them again. */
+/** A claim that began when the previous worker's votes were lost, and has regained `held` of them. */
 function claiming(held: number, epoch = 0): (k: Keeper) => void {
   return (k) => {
     startElection(k, newTurn(), 'claim', renewedAt - 4000, renewedAt);
@@ -92,7 +92,7 @@ function claiming(held: number, epoch = 0): (k: Keeper) => void {
   };
 }
 
-test('a claim moves an earlier deadline when it holds the votes, with sync off by looks as well', () => {
+test('a claim extends an earlier deadline once it holds the votes; with sync off it also needs polls', () => {
   const isProven = (order: GuardOrder) => order.kind === 'end-at' && order.proven;
   const untilGivenUp = renewedAt - 4000 + 15_000 + marginMs / 2;
   const withSync = guardOrder(keeper(3, 1, claiming(2)));
@@ -104,7 +104,7 @@ test('a claim moves an earlier deadline when it holds the votes, with sync off b
   assert.ok(!isProven(guardOrder(keeper(3, 0, claiming(1, 4)))));
 });
 
-test('a claim that is decided lives by its lease alone', () => {
+test('the deadline of a won claim depends only on its lease', () => {
   const decided = keeper(3, 0, claiming(3, 4));
   if (decided.role.kind === 'electing') enterPhase(decided, decided.role, 'establish');
   const order = guardOrder(decided);
@@ -112,24 +112,24 @@ test('a claim that is decided lives by its lease alone', () => {
   assert.equal(order.at, leaseEnd + marginMs / 2);
 });
 
-test('a server that is dead for certain may take longer than T to start again', () => {
+test('a server that is proven dead may take longer than T to restart', () => {
   for (const server of ['retired', 'starting', 'crashed'] as const)
     assert.equal(guardOrder(keeper(3, 1, down(server))).kind, 'stand-down', server);
 });
 
-test('a server that is not proven dead is ended T after it was lost at the latest', () => {
+test('a server that is not proven dead is killed at most T after it was lost', () => {
   for (const server of ['unknown', 'stopped-clean', 'retiring', 'retire-again'] as const)
     assert.ok(endsAt(guardOrder(keeper(3, 1, down(server)))) <= renewedAt + 15_000 + marginMs, server);
 });
 
-test('a worker that has not seen its server yet leaves the word of the one before', () => {
+test('a worker that has not yet seen its server keeps the previous worker’s order', () => {
   assert.equal(guardOrder(newKeeper(settingsOfN1, 0)).kind, 'unchanged');
   const hanging = newKeeper(settingsOfN1, 0);
   down('unknown', false)(hanging);
   assert.equal(guardOrder(hanging).kind, 'unchanged');
 });
 
-test('no guard beside a standby, or a server that is no node', () => {
+test('the guard stands down on a standby and on a removed node', () => {
   assert.equal(guardOrder(keeper(3, 1, (k) => enterStandby(k, 0))).kind, 'stand-down');
   const removed = keeper(3, 1, (k) => {
     k.role = { kind: 'idle', removed: true };
@@ -140,5 +140,5 @@ test('no guard beside a standby, or a server that is no node', () => {
     k.role = { kind: 'idle' };
     k.registry = null;
   });
-  assert.equal(guardOrder(wrongPlace).kind, 'unchanged', 'the guard of the worker before may be armed');
+  assert.equal(guardOrder(wrongPlace).kind, 'unchanged', 'the previous worker’s guard may be armed');
 });

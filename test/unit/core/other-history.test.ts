@@ -1,4 +1,4 @@
-/** Timelines of one number, where no row of the candidate tells of its own (I17). */
+/** Two timelines with the same number, when the candidate's promotion was never recorded (I17). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -13,7 +13,7 @@ function standby(timeline: number, promotions: readonly (typeof first)[]) {
   return look({ inRecovery: true, received: parseLsn('0/9'), timeline, registry });
 }
 
-test('who has the row of a timeline cannot follow one that went past that number without a row', () => {
+test('a standby on a recorded timeline cannot follow a candidate that passed that number unrecorded', () => {
   const promotedTwice = standby(3, [first]);
   assert.equal(isOtherHistory(standby(2, [first, second]), promotedTwice), true);
   assert.equal(isOtherHistory(standby(1, [first]), promotedTwice), false);

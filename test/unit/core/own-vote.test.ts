@@ -1,4 +1,4 @@
-/** An election whose own session is a new one, without the vote (I5). */
+/** An election in which the session to the local server is new, and so does not hold its vote (I5). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decideElection } from '../../../src/core/election/election.js';
@@ -10,7 +10,7 @@ import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { step } from '../../../src/core/step.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-/** What n1 does next, when it is to stream a difference from n2 and has the votes of those. */
+/** The next effects of n1, when it must catch up from n2 and holds the votes in `held`. */
 function catchingUp(held: readonly string[]): readonly Effect[] {
   const k = newKeeper(settingsOfN1, 0);
   k.registry = rowOf(3, 'n2');
@@ -27,7 +27,7 @@ function catchingUp(held: readonly string[]): readonly Effect[] {
   return turn.effects;
 }
 
-test('a candidate writes a ballot on its own server only with its own vote in hand', () => {
+test('a candidate writes a ballot on its local server only while it holds that server’s vote', () => {
   const isBallot = (effect: Effect) => effect.kind === 'command' && effect.command.kind === 'follow';
   assert.equal(catchingUp(['n1', 'n2']).some(isBallot), true);
   assert.equal(catchingUp(['n2']).some(isBallot), false);

@@ -1,4 +1,4 @@
-/** PgBouncer around a switchover: when the core pauses, and who resumes when. */
+/** PgBouncer during a switchover: when clients are paused, and which worker resumes them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
@@ -35,17 +35,17 @@ function row(request: Partial<OpenRequest> | null, epoch = 3): Registry {
   return { epoch, version: 9, master: 'n1', nodes, voters: nodes, syncMembers: [] } as unknown as Registry;
 }
 
-const looked = { workers: [], replication: [] } as unknown as Observation;
+const observation = { workers: [], replication: [] } as unknown as Observation;
 
-interface Play {
+interface Scenario {
   readonly k: Keeper;
   readonly m: Master;
-  /** One decision, with what it asks for and says. */
+  /** Runs one decision, and returns its effects and reasons. */
   readonly decide: () => Turn;
   readonly hear: (event: KeeperEvent) => Turn;
 }
 
-function playOf(request: Partial<OpenRequest>, handover: Partial<Handover> | null): Play {
+function scenarioOf(request: Partial<OpenRequest>, handover: Partial<Handover> | null): Scenario {
   const k = newKeeper(settings, 0);
   k.registry = row(request);
   const m = newMaster(k, null, undefined);
@@ -67,7 +67,7 @@ function playOf(request: Partial<OpenRequest>, handover: Partial<Handover> | nul
     m,
     decide: () => {
       const turn = newTurn();
-      decideHandover(k, turn, m, looked);
+      decideHandover(k, turn, m, observation);
       return turn;
     },
     hear: (event) => {
@@ -82,8 +82,8 @@ const kinds = ({ effects }: Turn) => effects.map(({ kind }) => kind);
 const codes = ({ reasons }: Turn) => reasons.map(({ code }) => code);
 const resumed: KeeperEvent = { kind: 'pools-resumed', ok: true, detail: '', resumed: 1, named: 1 };
 
-test('clients are paused after the checkpoint, once, and only then anything is given away', () => {
-  const { m, decide, hear } = playOf({ state: 'running' }, { phase: 'checkpoint', sent: true });
+test('clients are paused once, after the checkpoint and before the handover', () => {
+  const { m, decide, hear } = scenarioOf({ state: 'running' }, { phase: 'checkpoint', sent: true });
   hear({ kind: 'own-checkpoint', ok: true, detail: '' });
   assert.equal(m.handover?.phase, 'pause');
   assert.deepEqual(kinds(decide()), ['pause-pools']);
@@ -92,8 +92,8 @@ test('clients are paused after the checkpoint, once, and only then anything is g
   assert.equal(m.handover?.phase, 'mark');
 });
 
-test('nobody is paused while a change of the registry is under way, or its row is not on a majority', () => {
-  const { m, decide } = playOf({ state: 'running' }, { phase: 'pause' });
+test('clients are not paused until the latest cluster state is on a majority', () => {
+  const { m, decide } = scenarioOf({ state: 'running' }, { phase: 'pause' });
   m.establishedVersion = 8;
   assert.deepEqual(kinds(decide()), []);
   m.establishedVersion = 9;
@@ -101,27 +101,27 @@ test('nobody is paused while a change of the registry is under way, or its row i
 });
 
 test('without a PgBouncer there is no pause', () => {
-  const { k, m, decide } = playOf({ state: 'running' }, { phase: 'pause' });
+  const { k, m, decide } = scenarioOf({ state: 'running' }, { phase: 'pause' });
   k.settings = { ...settings, poolPauseMs: 0 };
   assert.deepEqual(kinds(decide()), []);
   assert.equal(m.handover?.phase, 'mark');
 });
 
-test('a PAUSE that was not done fails the switchover; one that is not answered is undone as well', () => {
-  const refused = playOf({ state: 'running' }, { phase: 'pause' });
+test('a failed PAUSE fails the switchover, and an unanswered one is also undone', () => {
+  const refused = scenarioOf({ state: 'running' }, { phase: 'pause' });
   refused.decide();
   const turn = refused.hear({ kind: 'pools-paused', ok: false, detail: 'a transaction is open' });
   assert.deepEqual(codes(turn), ['switchover-failed']);
   assert.deepEqual(refused.m.handover?.outcome, { state: 'failed', reason: 'a transaction is open' });
-  const silent = playOf({ state: 'running' }, { phase: 'pause' });
+  const silent = scenarioOf({ state: 'running' }, { phase: 'pause' });
   silent.decide();
   silent.k.now = 60_000;
   assert.deepEqual(codes(silent.decide()), ['switchover-failed']);
   assert.deepEqual(kinds(silent.decide()), ['resume-pools']);
 });
 
-test('what fails after the PAUSE resumes before the request ends', () => {
-  const { k, m, decide, hear } = playOf({ state: 'running' }, { phase: 'pause' });
+test('after a failure that follows the PAUSE, clients are resumed before the request ends', () => {
+  const { k, m, decide, hear } = scenarioOf({ state: 'running' }, { phase: 'pause' });
   decide();
   hear({ kind: 'pools-paused', ok: true, detail: '' });
   k.now = 60_000;
@@ -133,9 +133,9 @@ test('what fails after the PAUSE resumes before the request ends', () => {
   assert.equal(m.handover?.phase, 'tell');
 });
 
-test('whoever is master and finds a switchover under way resumes, after its after_command', () => {
+test('a master that finds a switchover in progress resumes clients after its after_command', () => {
   for (const state of ['running', 'handing-over'] as const) {
-    const { m, decide, hear } = playOf({ state, target: 'n1', epoch: 2 }, null);
+    const { m, decide, hear } = scenarioOf({ state, target: 'n1', epoch: 2 }, null);
     m.commandRuns = true;
     assert.deepEqual(kinds(decide()), []);
     assert.deepEqual(kinds(decide()), []);
@@ -147,13 +147,13 @@ test('whoever is master and finds a switchover under way resumes, after its afte
   }
 });
 
-test('a request that was only asked has paused nobody', () => {
-  const { decide } = playOf({ state: 'asked' }, null);
+test('a request that has not started needs no RESUME', () => {
+  const { decide } = scenarioOf({ state: 'asked' }, null);
   assert.deepEqual(kinds(decide()), []);
 });
 
-test('a request that somebody ends in the table leaves nobody paused', () => {
-  const { k, decide } = playOf({ state: 'running' }, { phase: 'pause' });
+test('clients are resumed if the request is ended directly in the table', () => {
+  const { k, decide } = scenarioOf({ state: 'running' }, { phase: 'pause' });
   decide();
   k.registry = row(null);
   assert.deepEqual(kinds(decide()), ['resume-pools']);
@@ -170,15 +170,15 @@ function watched(registry: Registry, now: number): Turn {
   return turn;
 }
 
-test('the worker that paused resumes by itself when nobody is known to have done so', () => {
+test('the worker that paused clients resumes them if no other worker is known to have', () => {
   const open = row({ state: 'handing-over' });
   assert.deepEqual(kinds(watched(open, 11_999)), []);
   assert.equal(watched(open, 11_999).wakeAt, 12_000);
   const last = watched(open, 12_000);
   assert.deepEqual(kinds(last), ['resume-pools']);
   assert.deepEqual(codes(last), ['pools-paused-too-long']);
-  // The next master is at it: its after_command may take its time.
+  // The new master is working on the request. Its after_command may take a while.
   assert.deepEqual(kinds(watched(row({ state: 'handing-over' }, 4), 5000)), []);
-  // It knows the request no longer, or never got it.
+  // The new master no longer has the request, or never received it.
   assert.deepEqual(kinds(watched(row(null, 4), 5000)), ['resume-pools']);
 });

@@ -1,4 +1,4 @@
-/** Who goes first in an election. */
+/** The order of candidates in an election. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -17,7 +17,7 @@ function order(n1: Partial<Observation>): readonly string[] {
   return rank(candidates, null).map(({ name }) => name);
 }
 
-test('a standby whose replay is held up goes last, also with more WAL', () => {
+test('a standby whose replay is held up ranks last, even with more WAL', () => {
   assert.deepEqual(order({ received: parseLsn('0/300') }), ['n1', 'n2']);
   assert.deepEqual(order({ received: parseLsn('0/300'), replayHeldUp: true }), ['n2', 'n1']);
   assert.deepEqual(order({ received: parseLsn('0/300'), replayHeldUp: true, replayPaused: true }), [
@@ -26,12 +26,12 @@ test('a standby whose replay is held up goes last, also with more WAL', () => {
   ]);
 });
 
-test('a standby that was promoted by hand is ranked by its fork', () => {
+test('a standby that was promoted by hand is ranked by its fork point', () => {
   const promoted = { timeline: 3, received: parseLsn('0/900'), fenced: true };
   assert.deepEqual(order({ ...promoted, forkedAt: parseLsn('0/100') }), ['n2', 'n1']);
   assert.deepEqual(order({ ...promoted, forkedAt: parseLsn('0/300') }), ['n1', 'n2']);
 });
 
-test('a restored master is no candidate', () => {
+test('a restored master is not a candidate', () => {
   assert.deepEqual(order({ diverged: true }), ['n2']);
 });

@@ -1,4 +1,4 @@
-/** A node that was removed and whose worker runs on: its server belongs to somebody else by now. */
+/** A removed node whose worker keeps running. Its server may now be used for something else. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -7,7 +7,7 @@ import type { Observation } from '../../../src/core/model/types.js';
 import { step } from '../../../src/core/step.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-/** Whom the worker of a node that is not registered looks at. */
+/** The nodes that the worker of an unregistered node polls. */
 function askedBy(own: Partial<Observation>): readonly string[] {
   const k = newKeeper(settingsOfN1, 0);
   const row = rowOf(3, 'n2');
@@ -23,7 +23,7 @@ function askedBy(own: Partial<Observation>): readonly string[] {
   return effects.flatMap((effect) => (effect.kind === 'command' ? [effect.voter] : [])).sort();
 }
 
-test('a server that lives by itself is no business of the others', () => {
+test('the worker of a removed, writable server does not poll the other nodes', () => {
   assert.deepEqual(askedBy({ inRecovery: false, registry: null }), ['n1']);
   const without = rowOf(3, 'n2');
   const registry = {
@@ -33,6 +33,6 @@ test('a server that lives by itself is no business of the others', () => {
   assert.deepEqual(askedBy({ inRecovery: false, registry }), ['n1']);
 });
 
-test('a standby may be registered anew and not have that row, and the others know', () => {
+test('a removed standby polls the other nodes, because it may have been registered again', () => {
   assert.deepEqual(askedBy({}), ['n1', 'n2']);
 });

@@ -1,4 +1,4 @@
-/** A machine that slept has no votes, whatever was on its way to it when it fell asleep (I2). */
+/** A suspended machine loses its votes, including replies that were in flight when it was suspended (I2). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
@@ -49,7 +49,7 @@ for (const slept of [false, true]) {
     assert.equal(hasLease(k), !slept);
   });
 
-  test(`a vote that is granted ${slept ? 'after a sleep is none' : 'at once is held'}`, () => {
+  test(`a vote that is granted ${slept ? 'after a sleep does not count' : 'at once is held'}`, () => {
     const k = master();
     for (const name of names) send(k, newTurn(), linkTo(k, name), { kind: 'try-vote', nodes: [] });
     if (slept) lapseVotes(k);

@@ -1,4 +1,4 @@
-/** Names of the keeper's replication slots, and what is to be done about them on one server. */
+/** The names of pgkeeper's replication slots, and the slot changes planned for one server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Lsn } from '../../../src/core/formats/lsn.js';
@@ -12,7 +12,7 @@ import {
 
 const lsn = (value: number) => BigInt(value) as Lsn;
 
-test('the slot of a node has its name, in lower case', () => {
+test('a node’s slot is named after the node, in lower case', () => {
   assert.equal(slotNameOf('n1'), 'pgkeeper_node_n1');
   assert.equal(slotNameOf('Berlin_2'), 'pgkeeper_node_berlin_2');
   assert.ok(isManagedSlot(slotNameOf('n1')));
@@ -20,7 +20,7 @@ test('the slot of a node has its name, in lower case', () => {
   assert.ok(!isManagedSlot('pgkeeper_copy_17'));
 });
 
-test('every other name is mapped to a legal one of its own, always the same', () => {
+test('any other node name maps to a valid, unique and stable slot name', () => {
   const longest = 'x'.repeat(63);
   const odd = [
     'db-1',
@@ -99,12 +99,12 @@ const onMaster = (own: Partial<OwnSlotPoll>, manages = true) =>
     { name: 'n1', manages, isEverywhere: true, isLeftAlone: false },
   );
 
-test('where everything is right nothing is done', () => {
+test('correct slots need no change', () => {
   assert.deepEqual(onStandby(), []);
   assert.deepEqual(onMaster({}), []);
 });
 
-test('a missing slot is made, a lost one made anew unless somebody still uses it', () => {
+test('a missing slot is created, and a lost one is recreated unless it is active', () => {
   assert.deepEqual(onMaster({ slots: [slot('n3')] }), [{ kind: 'make', slot: slotNameOf('n2') }]);
   assert.deepEqual(onStandby({ slots: [] }, null), [
     { kind: 'make', slot: slotNameOf('n1') },
@@ -116,19 +116,19 @@ test('a missing slot is made, a lost one made anew unless somebody still uses it
   assert.deepEqual(onMaster({ slots: [slot('n2'), slot('n3', { lost: true, active: true })] }), []);
 });
 
-test('the slots of nodes that are not registered are dropped when nobody uses them', () => {
+test('inactive slots of unregistered nodes are dropped', () => {
   assert.deepEqual(onMaster({ nodes: ['n1', 'n2'] }), [{ kind: 'drop', slot: slotNameOf('n3') }]);
   assert.deepEqual(onMaster({ nodes: ['n1', 'n2'], slots: [slot('n2'), slot('n3', { active: true })] }), []);
 });
 
-test('on the master a node that streams without its slot takes it along; one that is away keeps its WAL', () => {
+test('the master advances the slot of a node that streams without it, and retains WAL for an absent node', () => {
   const streams = new Map([['n2', lsn(300)]]);
   assert.deepEqual(onMaster({ streams }), [{ kind: 'advance', slot: slotNameOf('n2'), to: lsn(300) }]);
   assert.deepEqual(onMaster({ streams, slots: [slot('n2', { active: true }), slot('n3')] }), []);
-  assert.deepEqual(onMaster({ streams: new Map([['n2', lsn(50)]]) }), [], 'never back');
+  assert.deepEqual(onMaster({ streams: new Map([['n2', lsn(50)]]) }), [], 'a slot never moves back');
 });
 
-test('a standby moves its slots to where the master has them, and the one of the master to its last checkpoint', () => {
+test('a standby advances its slots to match the master’s, and the master’s slot to its last checkpoint', () => {
   const there = { slots: [slot('n2', { active: true }), slot('n3', { restart: lsn(180) })] };
   assert.deepEqual(onStandby({ redo: lsn(150) }, there), [
     { kind: 'advance', slot: slotNameOf('n1'), to: lsn(150) },
@@ -137,10 +137,14 @@ test('a standby moves its slots to where the master has them, and the one of the
   assert.deepEqual(onStandby({ redo: lsn(150) }, null), [
     { kind: 'advance', slot: slotNameOf('n1'), to: lsn(150) },
   ]);
-  assert.deepEqual(onStandby({ redo: lsn(100) }, { ...there, inRecovery: true }), [], 'that is no master');
+  assert.deepEqual(
+    onStandby({ redo: lsn(100) }, { ...there, inRecovery: true }),
+    [],
+    'the other server is not a master',
+  );
 });
 
-test('where the master keeps nothing for a node, a standby does not for ever either', () => {
+test('a standby does not retain WAL indefinitely for a node whose slot on the master is lost', () => {
   const without = { slots: [slot('n2', { active: true }), slot('n3', { lost: true })] };
   const moved = (to: number) => [{ kind: 'advance', slot: slotNameOf('n3'), to: lsn(to) }];
   assert.deepEqual(
@@ -155,7 +159,7 @@ test('where the master keeps nothing for a node, a standby does not for ever eit
   assert.deepEqual(onStandby(own, { ...without, streams }), moved(190));
 });
 
-test('rows that a slot holds are let go of by a server that is no master any more', () => {
+test('a former master recreates slots that hold back vacuum', () => {
   const slots = [slot('n1'), slot('n3', { holdsRows: true })];
   const made = { kind: 'remake', slot: slotNameOf('n3'), since: 'holds-rows' };
   assert.deepEqual(onStandby({ slots }), [made]);
@@ -163,17 +167,17 @@ test('rows that a slot holds are let go of by a server that is no master any mor
   assert.deepEqual(onMaster({ slots: [slot('n2'), slot('n3', { holdsRows: true })] }), []);
 });
 
-test('a standby streams by its slot as soon as the master it streams from has it', () => {
+test('a standby starts using its slot as soon as its master has it', () => {
   const take = [{ kind: 'stream-by', slot: slotNameOf('n2') }];
   const there = { slots: [slot('n2'), slot('n3')] };
   assert.deepEqual(onStandby({ streamsBy: '' }, there), take);
   assert.deepEqual(
     onStandby({ streamsBy: slotNameOf('n9') }, there),
     take,
-    'the name came along with a copy',
+    'the slot name was inherited from a base backup',
   );
   assert.deepEqual(onStandby({ streamsBy: '' }, null), []);
-  assert.deepEqual(onStandby({ streamsBy: '' }), [], 'somebody else streams by it');
+  assert.deepEqual(onStandby({ streamsBy: '' }), [], 'another server uses the slot');
   assert.deepEqual(
     onStandby({ streamsBy: '' }, { ...there, streams: new Map() }),
     [],
@@ -182,7 +186,7 @@ test('a standby streams by its slot as soon as the master it streams from has it
   assert.deepEqual(onStandby({ streamsBy: '' }, { slots: [slot('n2', { lost: true }), slot('n3')] }), []);
 });
 
-test('in maintenance a standby moves its slots, and stays with the one it streams by', () => {
+test('in maintenance a standby advances its slots, but does not change primary_slot_name', () => {
   const there = { slots: [slot('n2'), slot('n3', { restart: lsn(180) })] };
   const moved = [
     { kind: 'advance', slot: slotNameOf('n1'), to: lsn(150) },
@@ -191,7 +195,7 @@ test('in maintenance a standby moves its slots, and stays with the one it stream
   assert.deepEqual(onStandby({ redo: lsn(150), streamsBy: '' }, there, true, true, true), moved);
 });
 
-test('a slot that the master does not have is given up, or the standby would not stream', () => {
+test('a standby stops using a slot that the master lacks, or it could not stream', () => {
   const none = [{ kind: 'stream-by', slot: '' }];
   assert.deepEqual(onStandby({ receives: false }, { slots: [slot('n3')] }), none);
   assert.deepEqual(onStandby({ receives: false }, { slots: [slot('n2', { lost: true }), slot('n3')] }), none);
@@ -199,13 +203,13 @@ test('a slot that the master does not have is given up, or the standby would not
   assert.deepEqual(onStandby({ receives: false }, null), []);
 });
 
-test("a slot of somebody's own is left alone", () => {
+test('a user-defined slot is left alone', () => {
   const there = { slots: [slot('n2'), slot('n3')] };
   assert.deepEqual(onStandby({ streamsBy: 'mine' }, there), []);
   assert.deepEqual(onStandby({ streamsBy: 'mine', slots: [] }, null, false), []);
 });
 
-test('a node that is removed, or manages no slots, leaves its slot and drops what it has', () => {
+test('a node that is removed, or manages no slots, stops using its slot and drops its slots', () => {
   const left = [
     { kind: 'drop', slot: slotNameOf('n1') },
     { kind: 'drop', slot: slotNameOf('n3') },
@@ -217,10 +221,10 @@ test('a node that is removed, or manages no slots, leaves its slot and drops wha
   assert.deepEqual(onMaster({ streamsBy: slotNameOf('n1') }, false).at(-1), left[2]);
 });
 
-test('nobody streams by a slot that is not on every node: whoever leads next might have none', () => {
+test('a slot is not used until every node has it, because the next master might lack it', () => {
   const without = { streamsBy: '' };
   const there = { slots: [slot('n2'), slot('n3')] };
   assert.deepEqual(onStandby(without, there), [{ kind: 'stream-by', slot: slotNameOf('n2') }]);
   assert.deepEqual(onStandby(without, there, true, false), []);
-  assert.deepEqual(onStandby({}, {}, true, false), [], 'one that does already goes on');
+  assert.deepEqual(onStandby({}, {}, true, false), [], 'a standby that already uses its slot keeps it');
 });

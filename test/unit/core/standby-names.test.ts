@@ -14,7 +14,7 @@ function parsed(text: string) {
   return result.kind === 'parsed' ? result.value : undefined;
 }
 
-test('every form that PostgreSQL takes is read', () => {
+test('every form that PostgreSQL accepts is parsed', () => {
   assert.deepEqual(parsed(''), { method: 'priority', needed: 0, names: [] });
   assert.deepEqual(parsed('n1'), { method: 'priority', needed: 1, names: ['n1'] });
   assert.deepEqual(parsed('n1, n2'), { method: 'priority', needed: 1, names: ['n1', 'n2'] });
@@ -28,7 +28,7 @@ test('every form that PostgreSQL takes is read', () => {
   assert.deepEqual(parsed('*'), { method: 'priority', needed: 1, names: ['*'] });
 });
 
-test('what PostgreSQL refuses is refused with a reason', () => {
+test('values that PostgreSQL rejects are rejected with a reason', () => {
   for (const text of ['ANY 1 (n1', 'n1,', 'n1 n2', 'ANY 0 (n1)', '2 ()', 'n1;', '"n1']) {
     const result = parseStandbyNames(text);
     assert.equal(result.kind, 'problem', text);
@@ -36,7 +36,7 @@ test('what PostgreSQL refuses is refused with a reason', () => {
   }
 });
 
-test('what is written is read back the same, whatever the names', () => {
+test('formatting and parsing round-trip', () => {
   const name = fc
     .string({ minLength: 1, maxLength: 20, unit: 'grapheme' })
     .filter((text) => !text.includes('\0'));
@@ -53,7 +53,7 @@ test('what is written is read back the same, whatever the names', () => {
   );
 });
 
-test('names are compared as PostgreSQL does: ASCII letters without regard to case', () => {
+test('names are compared as in PostgreSQL: case-insensitive for ASCII letters only', () => {
   assert.ok(isSameName('Node1', 'nODE1'));
   assert.ok(!isSameName('Ä', 'ä'));
 });

@@ -1,4 +1,4 @@
-/** Every role meets every event: nothing throws, nothing spins, and nobody becomes master without a lease. */
+/** Sends every event to every role. Nothing may throw, spin, or become master without a lease. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
@@ -42,7 +42,7 @@ function observation(inRecovery: boolean, row: Registry | null): Observation {
   return look({ inRecovery, received: position, registry: row });
 }
 
-/** A keeper after its first look, in the role that follows from it, and then put where `put` says. */
+/** A keeper after its first poll, in the resulting role, then modified by `put`. */
 function keeperIn(put: (k: Keeper) => void, master = 'n2', inRecovery = true): Keeper {
   const k = newKeeper(settingsOfN1, 0);
   step(k, { kind: 'wake' }, 1);
@@ -156,11 +156,11 @@ describe('every role and every event', () => {
         const k = make();
         const wasMaster = k.role.kind === 'master';
         let turn = step(k, event, k.now + 1);
-        assert.ok(turn.wakeAt > k.now, `${event.kind}: a wake lies in the future`);
-        // Left alone after it: time passes, nothing comes; the keeper must neither throw nor claim what it has not.
+        assert.ok(turn.wakeAt > k.now, `${event.kind}: the next wake-up is in the future`);
+        // Let time pass without further events. The keeper must not throw or become master without a lease.
         for (let wakes = 0; wakes < 50 && Number.isFinite(turn.wakeAt); wakes++) {
           turn = step(k, { kind: 'wake' }, turn.wakeAt);
-          assert.ok(turn.effects.length < 60, `${event.kind}: a flood of effects`);
+          assert.ok(turn.effects.length < 60, `${event.kind}: too many effects`);
           if (k.role.kind === 'master' && !wasMaster)
             assert.ok(hasLease(k), `${event.kind}: master without a lease`);
         }
@@ -169,7 +169,7 @@ describe('every role and every event', () => {
   }
 });
 
-test('a lease lost at once, because its voters restarted, may be claimed for as long as one that ran out', () => {
+test('a lease lost to voter restarts may be claimed for as long as one that expired', () => {
   const renewedAt = 1000;
   const k = keeperIn(
     (keeper) => {
@@ -192,7 +192,7 @@ test('a lease lost at once, because its voters restarted, may be claimed for as 
   }
   const role = roleOf(k);
   assert.ok(role.kind === 'electing' && role.cause === 'claim', 'it asks for the lease again');
-  // Servers that restarted vote again once they are lease_ttl old; T after the last renewal is soon enough to fence.
+  // Restarted servers vote again after lease_ttl. Fencing T after the last renewal is soon enough.
   assert.equal(role.giveUpAt, goodUntil + failoverTimeMs(settingsOfN1) - settingsOfN1.leaseTtlMs);
   assert.ok((role.giveUpAt ?? 0) - k.now > settingsOfN1.leaseTtlMs);
 });

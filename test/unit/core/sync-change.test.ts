@@ -1,4 +1,7 @@
-/** What ends a change of the synchronous set before its row is written: the old names come back, and the log says what was in the way. */
+/**
+ * A change of the synchronous set that is abandoned before it is recorded. The old setting returns, and the
+ * log gives the reason.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
@@ -40,7 +43,7 @@ function changing(phase: SyncChange['phase'], path: SyncChange['path'] = 'under-
   return { k, master, turn, hears };
 }
 
-test('a row that somebody has locked ends it, and under hold commits get their turn before the next try', () => {
+test('a locked registry ends the change, and commits that were on hold proceed before the retry', () => {
   const detail = 'the registry is locked by process 7 (postgres, psql, idle in transaction)';
   for (const path of ['under-hold', 'registry-first'] as const) {
     const { k, master, turn, hears } = changing('write', path);
@@ -54,10 +57,10 @@ test('a row that somebody has locked ends it, and under hold commits get their t
   }
 });
 
-test('a hold that could not be proven says why', () => {
+test('a commit hold that cannot be proven is reported with the reason', () => {
   const { k, master, turn, hears } = changing('prove');
   hears({ kind: 'proven', proven: false, detail: 'no new session: too many clients already' });
-  assert.ok(master.change !== null, 'it is asked for again');
+  assert.ok(master.change !== null, 'the proof is retried');
   k.now += 60_000;
   walkSyncChange(k, turn, master, wish);
   assert.equal(master.change, null);
@@ -74,12 +77,12 @@ test('two lock timeouts fit into the deadline of every write, whatever the lease
     const [effect] = turn.effects;
     assert.ok(effect?.kind === 'command');
     const timeoutMs = lockTimeoutMs(leaseTtlMs);
-    assert.ok(timeoutMs > 0, '0 would be for ever');
+    assert.ok(timeoutMs > 0, '0 would disable the timeout');
     assert.ok(3 * timeoutMs <= effect.deadlineMs, `${timeoutMs} ms of ${effect.deadlineMs} ms`);
   }
 });
 
-test('a master is stuck where nobody can follow and its commits wait, and not where it takes writes', () => {
+test('a master is stuck if no standby can follow and its commits wait, but not if it accepts writes', () => {
   const stuckUnder = (names: string, afterMs: number) => {
     const { k, master, turn } = changing('establish');
     k.registry = rowOf(5, 'n1');

@@ -1,6 +1,7 @@
 /**
- * The order of changes of the synchronous set. The server asks `needed` acknowledgements of C, the registry says k of R:
- * whatever step a change is interrupted after, C is a subset of R and k of R never more than what is asked for.
+ * The order of steps in a change of the synchronous set. The server waits for `needed` acknowledgements from
+ * the standbys C, and the registry records k of R. After any step, C is a subset of R, and k is at most
+ * `needed`.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -28,12 +29,12 @@ interface InEffect {
   readonly asked: number;
 }
 
-/** What the server's setting asks for when a row is in force; nothing is asked when degraded or off. */
+/** What the server's setting requires under this cluster state. It requires nothing when degraded or off. */
 function settingOf(row: SyncRow): InEffect {
   return { c: row.needed === 0 ? [] : row.members, asked: row.needed };
 }
 
-/** Under hold nothing is acknowledged, which no set can contradict. */
+/** The commit hold is always safe, because no commit is acknowledged under it. */
 function assertSafe(registry: SyncRow, setting: InEffect | 'hold'): void {
   if (setting === 'hold' || registry.needed === 0) return;
   assert.ok(
@@ -56,7 +57,7 @@ const rows: fc.Arbitrary<SyncRow> = fc
     needed: wished === 0 ? 0 : Math.min(needed, wished, members.length),
   }));
 
-test('a change may stop after any of its steps', () => {
+test('a change is safe to interrupt after any step', () => {
   fc.assert(
     fc.property(rows, rows, (from, to) => {
       let registry = from;
@@ -65,7 +66,7 @@ test('a change may stop after any of its steps', () => {
         assertSafe(registry, setting);
         const step = nextSyncStep(registry, to);
         if (step === null) break;
-        assert.ok(steps < 4, 'a plan ends');
+        assert.ok(steps < 4, 'the plan terminates');
         if (step.path === 'under-hold') {
           setting = 'hold';
           assertSafe(registry, setting);
@@ -81,11 +82,11 @@ test('a change may stop after any of its steps', () => {
   );
 });
 
-test('to what is there already leads no step', () => {
+test('a change to the current state has no steps', () => {
   fc.assert(fc.property(rows, (row) => assert.equal(nextSyncStep(row, row), null)));
 });
 
-test('lost members leave, returned ones come back, and with nobody left R stays on record', () => {
+test('lost members leave R and returning ones rejoin it; with none left, R stays recorded', () => {
   const wish: Wish = {
     kind: 'wish',
     text: 'ANY 1 (n2, n3)',
@@ -109,7 +110,7 @@ test('lost members leave, returned ones come back, and with nobody left R stays 
   });
 });
 
-test('a wish that names this master means the former one now; `*` is everybody else', () => {
+test('in the desired configuration, the master’s name stands for the former master, and `*` for all others', () => {
   const wish = resolveWish('FIRST 1 (n2, n3)', 'n2', 'n1', voters);
   assert.equal(wish.kind, 'wish');
   assert.deepEqual(wish.kind === 'wish' ? wish.members : [], ['n1', 'n3']);

@@ -1,4 +1,6 @@
-/** Two nodes alone may both have become master while a link was cut: when they see each other again, one of them ends. */
+/**
+ * In a two-node cluster, both nodes may become master during a partition. One must stop when they reconnect.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
@@ -10,7 +12,10 @@ import { decideMaster } from '../../../src/core/roles/master.js';
 import { step } from '../../../src/core/step.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-/** A master of epoch 3 with its own vote, beside whom `newest` is the newest row that it has seen anywhere. */
+/**
+ * The effects of a master of epoch 3 that holds its own vote. `newest` is the newest cluster state it has
+ * seen.
+ */
 function decideBeside(newest: Registry): readonly string[] {
   const k = newKeeper(settingsOfN1, 0);
   k.registry = rowOf(3, 'n1');
@@ -44,10 +49,10 @@ function decideBeside(newest: Registry): readonly string[] {
   return turn.effects.map(({ kind }) => kind);
 }
 
-test('a master that sees a newer epoch of somebody else ends its server', () => {
+test('a master that sees another node’s newer epoch retires its server', () => {
   assert.ok(decideBeside(rowOf(4, 'n2')).includes('retire-server'));
 });
 
-test('one that has the newest row itself goes on', () => {
+test('a master with the newest cluster state keeps running', () => {
   assert.ok(!decideBeside(rowOf(3, 'n1')).includes('retire-server'));
 });

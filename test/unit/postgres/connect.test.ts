@@ -1,4 +1,4 @@
-/** How often a server is connected to until a session stands, and how long it may take. */
+/** How many connections it takes to open a session, and which timeouts apply. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { openClient } from '../../../src/postgres/connect.js';
 import { ScriptedServer } from '../../support/scripted-server.js';
 import { skipLoudly } from '../../support/skip.js';
 
-test('a server without TLS is used on the connection that asked for it', async () => {
+test('when a server declines TLS, the same connection is reused', async () => {
   let asked = 0;
   let connections = 0;
   const isSslRequest = (bytes: Buffer) => bytes.length === 8 && bytes.readInt32BE(4) === 80_877_103;
@@ -44,11 +44,11 @@ test('a server without TLS is used on the connection that asked for it', async (
   }
 });
 
-/** Server messages: authentication is done; ready; and a query was done, ready. */
+/** Server messages: AuthenticationOk and ReadyForQuery; CommandComplete and ReadyForQuery. */
 const welcome = Buffer.from('520000000800000000' + '5a0000000549', 'hex');
 const queryDone = Buffer.from('430000000853455400' + '5a0000000549', 'hex');
 
-test('a busy server that has taken the connection may need longer for its start than to take it', async () => {
+test('session startup may have a longer timeout than the TCP connection', async () => {
   const startMs = 400;
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
@@ -86,7 +86,7 @@ function hasOpenssl(): boolean {
   }
 }
 
-test('host and hostaddr: the address is connected to, certificate and password file go by the name', async (context) => {
+test('with host and hostaddr, the address is dialled, and the name selects certificate and password', async (context) => {
   if (!hasOpenssl()) return skipLoudly(context, 'openssl is missing');
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-hostaddr-'));
   const [cert, key, passfile] = ['cert', 'key', 'pass'].map((name) => join(folder, name)) as [

@@ -1,4 +1,4 @@
-/** What a failed connection tells: only what a living server said is a sign of life. */
+/** Classifies connection failures. Only a reply from a running server counts as a sign of life. */
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
@@ -6,12 +6,12 @@ import { isSignOfLife } from '../../../src/core/model/types.js';
 import { ConninfoError, classifyFailure, speaksProtocol } from '../../../src/postgres/failure.js';
 import { linkFailureOf } from '../../../src/postgres/link-failure.js';
 
-/** As Node.js makes them. */
+/** An error in the form that Node.js gives it. */
 function systemError(code: string): Error {
   return Object.assign(new Error(`connect ${code} 10.0.0.9:5432`), { code, errno: -1, syscall: 'connect' });
 }
 
-test('no error of the own kernel is a sign of life of the other side, known or not', () => {
+test('an error from the local kernel, known or not, is never a sign of life', () => {
   const codes = ['ECONNREFUSED', 'ETIMEDOUT', 'EHOSTUNREACH', 'EACCES', 'EPERM', 'ENETDOWN', 'EADDRNOTAVAIL'];
   for (const code of [...codes, 'EMFILE', 'ENOBUFS', 'EPROTO']) {
     const { kind } = classifyFailure(systemError(code));
@@ -20,7 +20,7 @@ test('no error of the own kernel is a sign of life of the other side, known or n
   }
 });
 
-test('what a server answers is one', () => {
+test('an error from the server is a sign of life', () => {
   for (const [code, message] of [
     ['53300', 'sorry, too many clients already'],
     ['28P01', 'password authentication failed for user "pgkeeper"'],

@@ -1,4 +1,4 @@
-/** Whatever a server sends ends one connection at most, in every client of pgkeeper. */
+/** A faulty server can break at most one connection, in every client of pgkeeper. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -95,7 +95,7 @@ for (const [name, bytes, kind, text] of answers) {
   });
 }
 
-test('the listener outlives a faulty server, and a flood of notifications is few hints', async () => {
+test('the listener survives a faulty server, and coalesces a flood of notifications', async () => {
   const notification = (channel: string): Buffer => message('A', `\0\0\0\x01${channel}\0x\0`);
   const faults = [
     request(7),
@@ -121,7 +121,7 @@ test('the listener outlives a faulty server, and a flood of notifications is few
             () => hints++,
           );
           listener.listen('n1', null);
-          await until('it listens again', () => connections >= 4).finally(() => listener.end());
+          await until('the listener reconnects', () => connections >= 4).finally(() => listener.end());
         },
       );
       assert.ok(hints < 1000, `${hints} hints`);

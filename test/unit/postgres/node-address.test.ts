@@ -1,4 +1,4 @@
-/** What stands in for a host or port that a node's conninfo does not name. */
+/** The defaults for a host or port that a node's conninfo leaves out. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ afterEach(() => {
   for (const name of ['PGHOST', 'PGPORT', 'PGSERVICEFILE']) delete process.env[name];
 });
 
-test('a conninfo without host or port gets those that libpq takes, whatever the environment of the reader says', () => {
+test('a missing host or port gets libpq’s default, regardless of PGHOST and PGPORT', () => {
   process.env['PGHOST'] = 'elsewhere';
   process.env['PGPORT'] = '6000';
   const folder = defaultSocketFolder('6444');
@@ -26,7 +26,7 @@ test('a conninfo without host or port gets those that libpq takes, whatever the 
     assert.match(wholeConninfo(conninfo), /\bport=5432\b/, conninfo);
 });
 
-test('one that says both, or cannot be read, or names an unknown service, stays as it is', () => {
+test('a conninfo that is complete, invalid or names an unknown service is unchanged', () => {
   for (const conninfo of [
     'host=h port=1',
     'hostaddr=10.0.0.1 port=1',
@@ -37,7 +37,7 @@ test('one that says both, or cannot be read, or names an unknown service, stays 
     assert.equal(wholeConninfo(conninfo), conninfo);
 });
 
-test('every node of a registry is read so, and its password with it', () => {
+test('the defaults apply to every registered node, and passwords are preserved', () => {
   const node = { name: 'n1', kind: 'node', seqno: 1, database: 'db' } as const;
   const conninfo = "port=6444 password='a \\' b'";
   const json = { systemIdentifier: '1', nodes: [{ ...node, conninfo }], voters: [{ ...node, conninfo }] };
@@ -47,7 +47,7 @@ test('every node of a registry is read so, and its password with it', () => {
   assert.deepEqual(registry?.voters, registry?.nodes);
 });
 
-test('the address of a service is written out, and stays while the service file is missing', () => {
+test('a service’s address is expanded, and remembered while the service file is missing', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-service-'));
   process.env['PGSERVICEFILE'] = join(folder, 'services');
   try {

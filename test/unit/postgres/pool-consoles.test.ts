@@ -1,4 +1,4 @@
-/** What the worker says to the consoles of PgBouncers, whatever becomes of the network meanwhile. */
+/** The worker's commands to PgBouncer admin consoles, including under network failures. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { KeeperEvent } from '../../../src/core/model/events.js';
@@ -11,19 +11,19 @@ class Console {
   isCut = false;
   conninfo = '';
 
-  /** `tellsState`: PgBouncer 1.19 and newer. */
-  static async start(tellsState = true): Promise<Console> {
+  /** `hasShowState`: PgBouncer 1.19 and newer. */
+  static async start(hasShowState = true): Promise<Console> {
     const made = new Console();
-    const server = await ScriptedServer.start({ answer: (command) => made.#answer(command, tellsState) });
+    const server = await ScriptedServer.start({ answer: (command) => made.#answer(command, hasShowState) });
     after(() => server.stop());
     made.conninfo = server.conninfo;
     return made;
   }
 
-  #answer(command: string, tellsState: boolean): Answer {
+  #answer(command: string, hasShowState: boolean): Answer {
     if (this.isCut) return 'cut';
     if (command === 'SHOW VERSION') return [{ version: 'PgBouncer 1.19.0' }];
-    if (command === 'SHOW STATE' && tellsState)
+    if (command === 'SHOW STATE' && hasShowState)
       return [
         { key: 'active', value: this.isPaused ? 'no' : 'yes' },
         { key: 'paused', value: this.isPaused ? 'yes' : 'no' },
@@ -67,7 +67,7 @@ async function halfResumed() {
   return { a, b, pools, next };
 }
 
-test('a pause that cannot be made leaves nobody paused whom an earlier one has paused', async () => {
+test('after a failed pause, PgBouncers left paused by an earlier one are still resumed', async () => {
   const { a, b, pools, next } = await halfResumed();
   pools.pause(1000);
   const refused = await next();
@@ -78,7 +78,7 @@ test('a pause that cannot be made leaves nobody paused whom an earlier one has p
   assert.equal(b.isPaused, false);
 });
 
-test('what an earlier pause has left is not taken for a pause of somebody else', async () => {
+test('a leftover pause of pgkeeper is not mistaken for an operator’s', async () => {
   const { a, b, pools, next } = await halfResumed();
   b.isCut = false;
   pools.pause(1000);
@@ -88,12 +88,12 @@ test('what an earlier pause has left is not taken for a pause of somebody else',
   assert.deepEqual(await next(), { kind: 'pools-resumed', ok: true, detail: '', resumed: 2, named: 2 });
 });
 
-test("an operator's pause is told, and left alone", async () => {
+test('an operator’s pause is reported and left alone', async () => {
   const [a, b] = [await Console.start(), await Console.start(false)];
   assert.equal(await examineConsole(a.conninfo, 'test'), null);
   for (const one of [a, b]) one.isPaused = true;
   assert.match((await examineConsole(a.conninfo, 'test')) ?? '', /it is paused already; RESUME it first/);
-  assert.equal(await examineConsole(b.conninfo, 'test'), null, 'an old one does not tell');
+  assert.equal(await examineConsole(b.conninfo, 'test'), null, 'an old PgBouncer has no SHOW STATE');
   for (const one of [a, b]) {
     const { pools, next } = poolsOf([one]);
     for (const _ of [1, 2]) {

@@ -1,16 +1,16 @@
-/** Which objects a program works with, and what it says of others. */
+/** Which versions of the SQL objects the program accepts, and how it reports a mismatch. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { judgeSchema } from '../../../src/postgres/schema-version.js';
 
-test('objects of another patch release fit', () => {
+test('objects of another patch release are compatible', () => {
   assert.deepEqual(judgeSchema({ kind: 'migration', version: '0.2.7' }, '0.2.0'), {
     kind: 'usable',
     version: '0.2.7',
   });
 });
 
-test('older objects are worked with, and the way to newer ones is that by which they came', () => {
+test('older objects are accepted, with upgrade advice that matches how they were installed', () => {
   const found = (['extension', 'migration'] as const).map((kind) =>
     judgeSchema({ kind, version: '0.1.0' }, '0.2.0'),
   );
@@ -23,7 +23,7 @@ test('older objects are worked with, and the way to newer ones is that by which 
   assert.match(migration ?? '', /pgkeeper migrate/);
 });
 
-test('newer objects are worked with too; none, or somebody else’s, are not', () => {
+test('newer objects are accepted; missing or foreign ones are not', () => {
   const newer = judgeSchema({ kind: 'migration', version: '1.0.0' }, '0.2.0');
   assert.equal(newer.kind, 'differs');
   assert.equal(judgeSchema({ kind: 'missing' }, '0.2.0').kind, 'unusable');

@@ -1,4 +1,4 @@
-/** Which servers a boot of their host may turn into standbys: by the registry, and by the mark in the data directory. */
+/** Which servers come back fenced after a reboot, according to the registry and the boot marker file. */
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,12 +10,12 @@ import { comesBackFenced } from '../../../src/core/model/plan.js';
 import { forgetBoot, keptInBoot, rememberBoot } from '../../../src/process/boot-mark.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-test('a node comes back fenced, unless it is in maintenance, of priority 0, removed, or says nothing yet', () => {
+test('a node comes back fenced, unless it is in maintenance, has priority 0, was removed or is not yet polled', () => {
   const k = newKeeper(settingsOfN1, 0);
   assert.equal(comesBackFenced(k), false, 'no registry');
   const row = rowOf(3, 'n1');
   k.registry = row;
-  assert.equal(comesBackFenced(k), null, 'its server has not told its priority');
+  assert.equal(comesBackFenced(k), null, 'the server’s priority is not known yet');
   k.own.obs = look({ inRecovery: false, received: parseLsn('0/5000000'), registry: row });
   assert.equal(comesBackFenced(k), true);
   const planned = (plan: object) =>
@@ -28,7 +28,7 @@ test('a node comes back fenced, unless it is in maintenance, of priority 0, remo
   assert.equal(comesBackFenced(k), false, 'removed');
 });
 
-test('the mark counts in a later boot of this machine, for the data at this place', {
+test('the boot marker applies only to this machine and this data directory path', {
   skip: process.platform === 'linux' ? false : 'it needs Linux',
 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-boot-'));
@@ -37,7 +37,7 @@ test('the mark counts in a later boot of this machine, for the data at this plac
     const mark = join(data, 'pgkeeper.boot');
     const change = (changes: object) =>
       writeFileSync(mark, JSON.stringify({ ...JSON.parse(readFileSync(mark, 'utf8')), ...changes }));
-    assert.equal(keptInBoot(folder), 'none', 'there is none');
+    assert.equal(keptInBoot(folder), 'none', 'there is no marker');
     mkdirSync(data);
     rememberBoot(data);
     assert.equal(keptInBoot(data), 'this');
@@ -46,7 +46,7 @@ test('the mark counts in a later boot of this machine, for the data at this plac
     cpSync(data, copy, { recursive: true });
     assert.equal(keptInBoot(copy), 'none', 'a copy elsewhere is another server');
     change({ machine: 'another' });
-    assert.equal(keptInBoot(data), 'none', 'of another machine');
+    assert.equal(keptInBoot(data), 'none', 'the marker is from another machine');
     writeFileSync(mark, 'half a ma');
     assert.equal(keptInBoot(data), 'none', 'unreadable');
     rememberBoot(data);

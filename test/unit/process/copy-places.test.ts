@@ -1,4 +1,7 @@
-/** What a copy finds around a data directory: leftovers beside it, links in it, folders that other servers use too, room on the disk. */
+/**
+ * How a copy handles the surroundings of a data directory: leftovers, symlinks, shared folders and free
+ * space.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import {
@@ -57,7 +60,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test('a data directory given with a slash at its end, or relative, has its copies and marks beside it all the same', () => {
+test('copies and markers go beside the data directory, even if its path is relative or ends in a slash', () => {
   for (const given of [`${data}/`, relative(process.cwd(), data)]) {
     assert.equal(copyFolderOf(given), `${data}.pgkeeper-copy`);
     assert.equal(oldFolderOf(given), `${data}.pgkeeper-old`);
@@ -75,7 +78,7 @@ test('a data directory given with a slash at its end, or relative, has its copie
   assert.ok(existsSync(join(data, 'standby.signal')));
 });
 
-test('links in the data directory stay links, and what they lead to stays as it is', () => {
+test('symlinks in the data directory are preserved, and their targets are untouched', () => {
   const conf = write('etc/postgresql.conf', 'port = 5433\n');
   const logs = join(folder, 'logs');
   mkdirSync(logs);
@@ -84,7 +87,8 @@ test('links in the data directory stay links, and what they lead to stays as it 
   write('data/pg_hba.conf', 'own');
   const kept = saveConfiguration(data);
 
-  // Of the kind that pg_rewind finds in its source: it refuses links, and would write through them.
+  // Replace symlinks with what pg_rewind finds in its source. It refuses symlinks, or would write through
+  // them.
   replaceLinks(data, kept);
   assert.ok(lstatSync(join(data, 'postgresql.conf')).isFile());
   assert.equal(readFileSync(join(data, 'postgresql.conf'), 'utf8'), 'port = 5433\n');
@@ -99,7 +103,7 @@ test('links in the data directory stay links, and what they lead to stays as it 
   assert.deepEqual(readdirSync(logs), []);
 });
 
-test('where WAL is elsewhere, or the data directory itself is a link, nothing can take its place by a new name', () => {
+test('a data directory cannot be replaced by renaming if it or its pg_wal is a symlink', () => {
   assert.equal(canReplace(data), true);
   symlinkSync(data, join(folder, 'link'));
   assert.equal(canReplace(join(folder, 'link')), false);
@@ -120,7 +124,7 @@ function placesOutside(): { readonly space: string; readonly wal: string } {
   return { space, wal };
 }
 
-test('of folders outside only the own part is removed', async () => {
+test('in external folders, only this server’s files are removed', async () => {
   const { space, wal } = placesOutside();
   write('space/PG_14_202107181/1/2');
   write('wal/notes');
@@ -130,7 +134,7 @@ test('of folders outside only the own part is removed', async () => {
   assert.deepEqual(readdirSync(wal), ['notes']);
 });
 
-test('a folder that others use too is refused before anything is removed, unless the copy goes elsewhere', () => {
+test('a shared folder is refused before anything is removed, unless the copy is mapped elsewhere', () => {
   const { space, wal } = placesOutside();
   const source = new Map([
     ['1663', ''],
@@ -152,7 +156,7 @@ test('a folder that others use too is refused before anything is removed, unless
   assert.ok(existsSync(join(wal, '000000010000000000000001')));
 });
 
-test('a disk without room for a second copy is told with both sizes', () => {
+test('lack of space for a second copy is reported with both sizes', () => {
   assert.equal(lackOfRoom(data, 1), null);
   assert.equal(lackOfRoom(data, null), null);
   const lack = lackOfRoom(`${data}/`, 2 ** 60);
@@ -160,7 +164,7 @@ test('a disk without room for a second copy is told with both sizes', () => {
   assert.ok(lack?.endsWith(folder));
 });
 
-test('a worker that starts after a killed rewind goes by its own configuration, not by the one that was copied', async () => {
+test('after a killed rewind, the worker uses its own configuration, not the copied one', async () => {
   write('data/postgresql.conf', "port = 1\npg_keeper.node_name = 'n1'\n");
   keepAside(data, saveConfiguration(data));
   write('data/postgresql.conf', "port = 1\npg_keeper.node_name = 'n2'\n");
@@ -175,7 +179,7 @@ test('a worker that starts after a killed rewind goes by its own configuration, 
   assert.deepEqual(readdirSync(folder), ['data']);
 });
 
-test('a mount point is known, and a folder is none', () => {
+test('mount points are told apart from plain folders', () => {
   assert.equal(isMountPoint('/proc'), true);
   assert.equal(isMountPoint(data), false);
 });

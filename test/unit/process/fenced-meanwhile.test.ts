@@ -1,4 +1,6 @@
-/** A switchover is broken off, and the start as master waits for a stop_command that goes on (I18). */
+/**
+ * A switchover is aborted, and the restart as master waits for a stop_command that is still running (I18).
+ */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

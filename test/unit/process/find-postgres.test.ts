@@ -1,4 +1,4 @@
-/** Programs that the user who runs the servers cannot run are refused before a cluster is made. */
+/** PostgreSQL programs that the servers' user cannot run are refused before a cluster is created. */
 import assert from 'node:assert/strict';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 
-test('root is told what to do about programs in a folder that nobody else may enter', (context) => {
-  if (process.getuid?.() !== 0) return context.skip('root only: everybody else runs PostgreSQL himself');
+test('root gets advice if the programs are in a folder that other users cannot enter', (context) => {
+  if (process.getuid?.() !== 0) return context.skip('needs root: other users run PostgreSQL as themselves');
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-bin-'));
   try {
     for (const name of ['postgres', 'initdb', 'pg_ctl'])

@@ -1,4 +1,7 @@
-/** Settings of a server are changed on a full disk, too: one that must not start as master again may have died of that. */
+/**
+ * Settings must be writable on a full disk, because a full disk may have crashed the master that must be
+ * fenced.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,7 +10,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { changeConfiguration, replaceFile } from '../../../src/process/configuration-change.js';
 
-test('a file is written in its own place where there is no room for a second one', (t) => {
+test('a file is overwritten in place if there is no space for a temporary copy', (t) => {
   const disk = mkdtempSync(join(tmpdir(), 'pgkeeper-full-'));
   t.after(() => {
     spawnSync('umount', [disk]);
@@ -22,6 +25,6 @@ test('a file is written in its own place where there is no room for a second one
   const changed = "port = '5433'\nprimary_conninfo = ''\npg_keeper.fenced = 'on'\n";
   assert.equal(readFileSync(file, 'utf8'), changed);
   assert.throws(() => replaceFile(file, 'x'.repeat(5000)), /ENOSPC/);
-  assert.equal(readFileSync(file, 'utf8'), changed, 'what does not fit leaves the file as it was');
+  assert.equal(readFileSync(file, 'utf8'), changed, 'content that does not fit leaves the file unchanged');
   assert.deepEqual(readdirSync(disk).sort(), ['ballast', 'postgresql.auto.conf']);
 });

@@ -1,4 +1,7 @@
-/** A guard that was started and not met yet hears what has changed since: else it would end a server that was let start. */
+/**
+ * A guard that is started but not yet connected still gets new orders. Otherwise it could kill a server that
+ * was allowed to start.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -11,7 +14,7 @@ import { until } from '../../../src/testbed/until.js';
 
 const skip = process.platform !== 'linux';
 
-/** With a guard that reads its orders and listens nowhere. `orders`: what it has heard. */
+/** Runs with a fake guard that reads orders from standard input and opens no socket. `orders` lists them. */
 async function withDeafGuard(
   run: (link: GuardLink, orders: () => readonly string[], folder: string) => Promise<void>,
 ) {
@@ -35,51 +38,51 @@ async function withDeafGuard(
 const endLater = () =>
   ({ kind: 'end-at', at: performance.now() + 60_000, syncWished: false, proven: true }) as const;
 
-test('a guard that nobody has met yet is told to stand down', { skip }, () =>
+test('a guard that is not yet connected receives the order to stand down', { skip }, () =>
   withDeafGuard(async (link, orders) => {
     link.tell(endLater());
-    await until('it has its first order', () => orders().length === 1);
+    await until('the guard has its first order', () => orders().length === 1);
     link.tell({ kind: 'stand-down' });
-    await until('it has the next one', () => orders().length === 2, 5000);
+    await until('the guard has its second order', () => orders().length === 2, 5000);
     assert.match(orders()[1] ?? '', /stand-down/);
   }),
 );
 
-test('a standby has its guard before there is anything to guard', { skip }, () =>
+test('a standby’s guard is started ahead of need', { skip }, () =>
   withDeafGuard(async (link, orders) => {
     link.tell({ kind: 'stand-down', stays: true });
-    await until('it is there', () => orders().length === 1);
+    await until('the guard is running', () => orders().length === 1);
     const { startedPid } = link;
     link.tell(endLater());
-    await until('the same one has the order', () => orders().length === 2, 5000);
+    await until('the same guard has the new order', () => orders().length === 2, 5000);
     assert.match(orders()[1] ?? '', /end-at/);
     assert.equal(link.startedPid, startedPid);
   }),
 );
 
-test('so has one whose worker has just started', { skip }, () =>
+test('a newly started worker also starts its guard ahead of need', { skip }, () =>
   withDeafGuard(async (link, orders) => {
     link.tell({ kind: 'unchanged', stays: true });
-    await until('it is there', () => orders().length === 1);
+    await until('the guard is running', () => orders().length === 1);
     assert.match(orders()[0] ?? '', /stand-down/);
   }),
 );
 
-test('the guard of the worker before is met, and told nothing until there is an order', { skip }, () =>
+test('the previous worker’s guard is adopted, and gets no message until there is an order', { skip }, () =>
   withDeafGuard(async (link, _, folder) => {
-    const said: string[] = [];
+    const received: string[] = [];
     let isMet = false;
     const before = createServer((socket) => {
       isMet = true;
-      socket.on('data', (data) => said.push(String(data)));
+      socket.on('data', (data) => received.push(String(data)));
     });
     before.listen(guardMeeting(folder).socket);
     try {
       link.tell({ kind: 'unchanged', stays: true });
-      await until('it is met', () => isMet);
+      await until('the worker has connected to the guard', () => isMet);
       link.tell(endLater());
-      await until('it has an order', () => said.length > 0);
-      assert.doesNotMatch(said.join(), /stand-down/);
+      await until('the guard has an order', () => received.length > 0);
+      assert.doesNotMatch(received.join(), /stand-down/);
       assert.equal(link.startedPid, null);
     } finally {
       before.close();
@@ -87,25 +90,26 @@ test('the guard of the worker before is met, and told nothing until there is an 
   }),
 );
 
-test(
-  'a guard that was there ahead of time is left when the data directory was replaced meanwhile',
-  { skip },
-  () =>
-    withDeafGuard(async (link, orders, folder) => {
-      const said: string[] = [];
-      const early = createServer((socket) => socket.on('data', (data) => said.push(String(data))));
-      early.listen(guardMeeting(folder).socket);
-      try {
-        link.tell({ kind: 'stand-down', stays: true });
-        await until('the early one is met', () => said.length === 1);
-        rmSync(join(folder, 'pgkeeper.guard'));
-        link.tell(endLater());
-        await until('another one has the order', () => orders().length === 1);
-        const first = decodeOrder(orders()[0] ?? '', guardMeeting(folder).secret);
-        assert.equal(first?.kind, 'end-at', 'it knows the word of the new directory alone');
-        assert.equal(said.length, 1, 'the next worker would not find the early one, which must not be armed');
-      } finally {
-        early.close();
-      }
-    }),
+test('a guard started ahead of need is abandoned if the data directory is replaced', { skip }, () =>
+  withDeafGuard(async (link, orders, folder) => {
+    const received: string[] = [];
+    const early = createServer((socket) => socket.on('data', (data) => received.push(String(data))));
+    early.listen(guardMeeting(folder).socket);
+    try {
+      link.tell({ kind: 'stand-down', stays: true });
+      await until('the early guard is connected', () => received.length === 1);
+      rmSync(join(folder, 'pgkeeper.guard'));
+      link.tell(endLater());
+      await until('a new guard has the order', () => orders().length === 1);
+      const first = decodeOrder(orders()[0] ?? '', guardMeeting(folder).secret);
+      assert.equal(first?.kind, 'end-at', 'the order uses the new directory’s secret');
+      assert.equal(
+        received.length,
+        1,
+        'the early guard must not be armed, because the next worker could not find it',
+      );
+    } finally {
+      early.close();
+    }
+  }),
 );

@@ -1,4 +1,4 @@
-/** Is the WAL there that a rewound server begins its recovery with? Judged by the files of pg_wal alone. */
+/** Checks, from the files in pg_wal alone, that a rewound server has the WAL it needs to start recovery. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** `content`: the number of the segment whose WAL is in it; another one where PostgreSQL has prepared the file for later. */
+/** `content`: the segment whose WAL the file holds. It differs from `number` in a recycled file. */
 function segment(timeline: number, number: number, content = number): void {
   const bytes = Buffer.alloc(segmentBytes);
   bytes.writeUInt16LE(0xd110, 0);
@@ -30,19 +30,19 @@ function missing(from: string): string | null {
   return found === null ? null : formatLsn(found);
 }
 
-test('nothing is missing where each segment is there from the position on', () => {
+test('nothing is missing if every segment from the position on exists', () => {
   for (const number of [3, 4, 5]) segment(1, number);
   assert.equal(missing('0/310000'), null);
 });
 
-test('a segment before the first one, one in between, and one that is only prepared are missing', () => {
+test('an absent first segment, a gap and a recycled segment count as missing', () => {
   for (const number of [4, 6]) segment(1, number);
   segment(1, 5, 2);
   assert.equal(missing('0/310000'), '0/300000');
   assert.equal(missing('0/400028'), '0/500000');
 });
 
-test('where a timeline ends within a segment the copy of the next one is needed', () => {
+test('if a timeline ends within a segment, the next timeline’s copy of it is needed', () => {
   segment(1, 3);
   segment(2, 4);
   writeFileSync(join(folder, 'pg_wal', '00000002.history'), '1\t0/380000\tno recovery target specified\n');
@@ -51,6 +51,6 @@ test('where a timeline ends within a segment the copy of the next one is needed'
   assert.equal(missing('0/310000'), null);
 });
 
-test('all is missing where there is no WAL', () => {
+test('everything is missing if pg_wal is empty', () => {
   assert.equal(missing('0/310000'), '0/310000');
 });

@@ -1,4 +1,4 @@
-/** After a rejoin that failed: what is done again, and what is never done to data that are whole. */
+/** After a failed rejoin: what is retried, and what is never done to intact data. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -15,7 +15,7 @@ import { rejoinServer } from '../../../src/process/rejoin-server.js';
 import type { ServerControl } from '../../../src/process/server-control.js';
 import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-/** n1 beside the living master n2, from which the given servers stream. */
+/** The keeper of n1 with a running master n2, from which the given servers stream. */
 function besideMaster(streaming: readonly string[] = []): { readonly k: Keeper; readonly master: Link } {
   const k = newKeeper(settingsOfN1, 0);
   const row = rowOf(3, 'n2');
@@ -44,7 +44,7 @@ function besideMaster(streaming: readonly string[] = []): { readonly k: Keeper; 
   return { k, master };
 }
 
-/** What a worker does when its server has not started, after a rejoin that failed too. */
+/** The worker's next action when its server fails to start after a failed rejoin. */
 function afterFailedStart(unfinished: boolean): readonly string[] {
   const { k } = besideMaster();
   k.rejoinTries = 3;
@@ -57,12 +57,12 @@ function afterFailedStart(unfinished: boolean): readonly string[] {
   return turn.effects.map(({ kind }) => kind).filter((kind) => /^(start|rejoin)-server$/.test(kind));
 }
 
-test('whole data are only started again; half rewound or half copied ones are made anew', () => {
+test('intact data is only restarted; half-rewound or half-copied data is rejoined again', () => {
   assert.deepEqual(afterFailedStart(false), ['start-server']);
   assert.deepEqual(afterFailedStart(true), ['rejoin-server']);
 });
 
-test('a standby whose WAL is gone gives up its data for a copy only where another one has them', () => {
+test('a standby that lacks WAL may delete its data for a copy only if another standby streams', () => {
   const mayEmpty = (mode: RejoinMode, streaming: readonly string[]) => {
     const { k, master } = besideMaster(streaming);
     const turn = newTurn();
@@ -77,10 +77,10 @@ test('a standby whose WAL is gone gives up its data for a copy only where anothe
   assert.equal(mayEmpty('rewind-or-copy', []), true);
 });
 
-/** After how many seconds a standby that streams from nobody says so, when it was brought back in vain so often before. */
-function sayingAfterS(triesInVain: number): number {
+/** Seconds until a standby reports that it is not streaming, after this many failed rejoins. */
+function secondsUntilReport(failedTries: number): number {
   const { k, master } = besideMaster();
-  k.rejoinTries = triesInVain;
+  k.rejoinTries = failedTries;
   enterStandby(k, 0);
   const { role } = k;
   assert.ok(role.kind === 'standby' && master.obs !== null);
@@ -100,8 +100,8 @@ function sayingAfterS(triesInVain: number): number {
   return Number.POSITIVE_INFINITY;
 }
 
-test('after tries in vain it takes longer until the next one, but never more than two minutes', () => {
-  assert.deepEqual([0, 1, 2, 20].map(sayingAfterS), [10, 20, 40, 120]);
+test('retries back off after failures, up to two minutes', () => {
+  assert.deepEqual([0, 1, 2, 20].map(secondsUntilReport), [10, 20, 40, 120]);
 });
 
 const request = {
@@ -113,7 +113,7 @@ const request = {
   onLost: () => undefined,
 };
 
-/** A server that is fit for everything but what `failing` says. */
+/** A server control on which only the operation `failing` fails. */
 function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl {
   const done = (name: keyof ServerControl, result: unknown) => async () => {
     calls.push(name);
@@ -136,13 +136,13 @@ function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl
   } as unknown as ServerControl;
 }
 
-test('a copy that cannot be made does not even stop the server', async () => {
+test('a copy that cannot be prepared does not stop the server', async () => {
   const calls: string[] = [];
   await assert.rejects(rejoinServer(controlOf('prepareCopy', calls), request), /no prepareCopy/);
   assert.deepEqual(calls, ['prepareCopy']);
 });
 
-test('a server that came back and does not start says both', async () => {
+test('if a rejoined server fails to start, the error reports both the copy and the failure', async () => {
   await assert.rejects(
     rejoinServer(controlOf('start', []), request),
     /^Error: fresh copy: a reason; but the server does not start: no start$/,

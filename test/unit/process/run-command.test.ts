@@ -12,7 +12,7 @@ const rows = (file: string) =>
     .split('\n')
     .map((line) => line.split(':'));
 
-/** A user, not root, whom /etc/group names in a group that is not his first. */
+/** A user other than root who has a supplementary group in /etc/group. */
 function userOfSeveralGroups(): { name: string; uid: number; gid: number } | null {
   const members = new Set(rows('/etc/group').flatMap(([, , , names]) => (names ?? '').split(',')));
   const row = rows('/etc/passwd').find(
@@ -27,7 +27,7 @@ const skip =
     ? 'needs root, setpriv and a user of several groups'
     : false;
 
-test('a program run as the owner of a folder has all groups of that user, so that it reads a TLS key as he does', {
+test('a program run as a folder’s owner gets all of that user’s groups, which a TLS key may require', {
   skip,
 }, async () => {
   assert.ok(user !== null);

@@ -1,11 +1,11 @@
-/** What a program of PostgreSQL is given to connect with shows no secret on its command line. */
+/** Secrets passed to PostgreSQL's programs never appear on their command line. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { withProgramAccess } from '../../../src/process/secrets.js';
 
-test('a password goes by environment, and no file is written for it', async () => {
+test('a password is passed in the environment, not in a file', async () => {
   const access = await withProgramAccess('host=a password=geheim', tmpdir(), (given) =>
     Promise.resolve(given),
   );
@@ -13,7 +13,7 @@ test('a password goes by environment, and no file is written for it', async () =
   assert.deepEqual(access.environment, { PGPASSWORD: 'geheim' });
 });
 
-test('the password of a key goes by a service file for its owner alone, gone afterwards', async () => {
+test('sslpassword is passed in a private service file that is deleted afterwards', async () => {
   const conninfo = "host=a sslkey=/k sslpassword='ge heim=1'";
   const file = await withProgramAccess(conninfo, tmpdir(), (access) => {
     const written = access.environment['PGSERVICEFILE'] ?? '';
@@ -26,7 +26,7 @@ test('the password of a key goes by a service file for its owner alone, gone aft
   assert.ok(!existsSync(file));
 });
 
-test('what a service file cannot hold is refused with a word that does not tell it', async () => {
+test('a value that a service file cannot hold is refused without revealing it', async () => {
   const call = withProgramAccess("host=a sslpassword=' geheim'", tmpdir(), () => Promise.resolve());
   await assert.rejects(call, /^Error: sslpassword begins or ends with a space/);
 });

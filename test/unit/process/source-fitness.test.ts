@@ -1,4 +1,4 @@
-/** What keeps a server from being rewound: lasting causes lead to a copy of everything, passing ones to another try. */
+/** Obstacles to a rewind. Permanent ones lead to a full copy, and temporary ones to a retry. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,33 +8,35 @@ import { rewindTo } from '../../../src/process/copy/rewind.js';
 import { settleTimeline } from '../../../src/process/copy/source-fitness.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 
-/** A source whose checkpoint is there at the look of that number, and whose CHECKPOINT ends with that SQLSTATE. */
+/**
+ * A source that shows its checkpoint from poll `settledAt` on, and whose CHECKPOINT fails with `sqlState`.
+ */
 function source(settledAt: number, sqlState: string | null) {
-  let looks = 0;
+  let polls = 0;
   return async (text: string) => {
     if (text === 'checkpoint' && sqlState !== null)
       throw Object.assign(new Error('canceled'), { code: sqlState });
     if (!text.startsWith('select')) return { rows: [] };
-    looks += 1;
-    return { rows: [{ settled: looks >= settledAt }] };
+    polls += 1;
+    return { rows: [{ settled: polls >= settledAt }] };
   };
 }
 
 const patient = { boundMs: 60_000, pauseMs: 1 };
 const impatient = { boundMs: 0, pauseMs: 1 };
 
-test('a checkpoint that takes longer than its command is waited for, with and without the right to ask for one', async () => {
+test('a slow checkpoint is awaited, with or without the privilege to request one', async () => {
   assert.equal(await settleTimeline(source(5, '57014'), patient), null);
   assert.equal(await settleTimeline(source(5, '42501'), patient), null);
 });
 
-test('only where nobody may ask for a checkpoint, and none comes, the source is unfit', async () => {
+test('the source is unfit only if no checkpoint comes and none may be requested', async () => {
   assert.match((await settleTimeline(source(1000, '42501'), impatient)) ?? '', /grant pg_checkpoint/);
   await assert.rejects(settleTimeline(source(1000, '57014'), impatient), /has written no checkpoint/);
   await assert.rejects(settleTimeline(source(1000, '53300'), patient), /canceled/);
 });
 
-test('a source that takes no connection is tried again, and the data stay as they are', async () => {
+test('an unreachable source leads to a retry, and the data is untouched', async () => {
   const dataDirectory = mkdtempSync(join(tmpdir(), 'pgkeeper-rewind-'));
   try {
     const port = await freePort('127.0.0.1');

@@ -1,4 +1,6 @@
-/** What a server is started with: no target of an old restore, and the environment that Debian's wrapper would give it. */
+/**
+ * How a server is started: without the recovery target of an old restore, and with Debian's environment file.
+ */
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +16,7 @@ let folder: string;
 let data: string;
 let configuration: string;
 
-/** As on Debian: the configuration lies elsewhere. */
+/** As on Debian, the configuration is outside the data directory. */
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'pgkeeper-start-'));
   [data, configuration] = [join(folder, 'data'), join(folder, 'etc')];
@@ -28,18 +30,18 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test('the target of an earlier restore is voided, wherever it stands, and nothing else is changed', () => {
+test('an old recovery target is cleared in whichever file sets it, and nothing else changes', () => {
   assert.deepEqual(withoutRecoveryTarget(data), {});
   writeFileSync(join(data, 'postgresql.auto.conf'), "recovery_target_time = '2026-01-01'\nport = 5433\n");
   writeFileSync(join(configuration, 'postgresql.conf'), "recovery_target_name = 'before'\n");
   assert.deepEqual(withoutRecoveryTarget(data), { recovery_target_name: '', recovery_target_time: '' });
-  // With the timeline of that restore it would not follow the next master.
+  // With the restore's target timeline, the server would not follow the next master.
   writeFileSync(join(data, 'postgresql.auto.conf'), "recovery_target_timeline = 'current'\n");
   writeFileSync(join(configuration, 'postgresql.conf'), '');
   assert.deepEqual(withoutRecoveryTarget(data), { recovery_target_timeline: 'latest' });
 });
 
-test('the variables that Debian keeps beside postgresql.conf are those of the server', () => {
+test('the server gets the variables from Debian’s environment file', () => {
   assert.deepEqual(serverEnvironment(data), {});
   writeFileSync(
     join(configuration, 'environment'),
@@ -48,7 +50,7 @@ test('the variables that Debian keeps beside postgresql.conf are those of the se
   assert.deepEqual(serverEnvironment(data), { AWS_PROFILE: 'back ups', LANG: 'C' });
 });
 
-test('data that were copied elsewhere start there, and not the server that they came from', () => {
+test('a copied data directory starts its own server, not the original', () => {
   const moved = join(folder, 'moved');
   const options = (path: string) => `/usr/bin/postgres "-D" "${path}" "-p" "5433"\n`;
   const startOf = (path: string) => readFileSync(join(path, 'postmaster.opts'), 'utf8');
@@ -59,12 +61,12 @@ test('data that were copied elsewhere start there, and not the server that they 
   assert.equal(startOf(moved), options(moved));
   keepToThisData(data);
   assert.equal(startOf(data), options(data));
-  // What the configuration says counts for more than the command line.
+  // data_directory in the configuration overrides the command line.
   writeFileSync(join(moved, 'postgresql.conf'), `data_directory = '${data}'\n`);
   assert.throws(() => keepToThisData(moved), /says data_directory = '.*data'; make it '.*moved'/);
 });
 
-test('a configuration folder on the command line stays there', () => {
+test('a configuration folder on the command line is kept', () => {
   const options = `/usr/bin/postgres "-D" "${configuration}"\n`;
   writeFileSync(join(data, 'postmaster.opts'), options);
   writeFileSync(join(configuration, 'postgresql.conf'), `data_directory = '${data}'\n`);

@@ -1,4 +1,4 @@
-/** Why a server did not start, in its own words: those of this start, wherever they were written. */
+/** Finds the log messages that explain a failed start, in whichever log file they are. */
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { createServerControl } from '../../../src/process/server-control.js';
 import { ServerLog } from '../../../src/process/start-traces.js';
 
-test('only what is new is told, also from the log that the server collects itself', () => {
+test('only new messages are reported, including those in the logging collector’s file', () => {
   const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
   try {
     const [own, collected] = [join(data, 'pgkeeper-start.log'), join(data, 'log', 'today.log')];
@@ -25,7 +25,7 @@ test('only what is new is told, also from the log that the server collects itsel
   }
 });
 
-test('a log in another language is shown as it ends', () => {
+test('for a log in another language, the last lines are shown', () => {
   const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
   try {
     const words = new ServerLog(data, join(data, 'logfile'));
@@ -36,7 +36,7 @@ test('a log in another language is shown as it ends', () => {
   }
 });
 
-test('they are in the failure of a start', async () => {
+test('the error of a failed start includes the log messages', async () => {
   const data = mkdtempSync(join(tmpdir(), 'pgkeeper-words-'));
   try {
     const control = createServerControl({

@@ -1,4 +1,7 @@
-/** A stop_command that returns 0 and leaves the server running, as `systemctl stop` does for a server outside its unit: pg_ctl stops it. */
+/**
+ * A stop_command may exit with 0 and leave the server running, as `systemctl stop` does for a server outside
+ * its unit.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,11 +12,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { createServerControl } from '../../../src/process/server-control.js';
 
-test('a stop_command that stops nothing is made up for by pg_ctl', async () => {
+test('pg_ctl stops the server if stop_command leaves it running', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-stop-'));
   const data = join(folder, 'data');
   mkdirSync(data);
-  // A process is known by its name and its working directory.
+  // Server processes are recognised by name and working directory.
   const postgres = join(folder, 'postgres');
   copyFileSync('/bin/sleep', postgres);
   const server = spawn(postgres, ['60'], { cwd: data, stdio: 'ignore' });

@@ -1,4 +1,4 @@
-/** The documents against the code: reason codes, settings, the names of tests, links, what is shipped. */
+/** Checks the docs against the code: reason codes, settings, test titles, links and shipped files. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -26,14 +26,14 @@ function text(path: string): string {
   return readFileSync(join(root, path), 'utf8');
 }
 
-/** What stands between two marks of a document. */
+/** The text between two marker comments of a document. */
 function part(path: string, mark: string): string {
   const found = new RegExp(`<!-- ${mark} -->([\\s\\S]*)<!-- /${mark} -->`).exec(text(path))?.[1];
   assert.ok(found !== undefined, `${path} has no part "${mark}"`);
   return found;
 }
 
-/** Rows of a table as cells; a bar with a backslash before it belongs to its cell. */
+/** Splits a Markdown table into rows of cells. An escaped bar belongs to its cell. */
 function rowsOf(table: string): readonly (readonly string[])[] {
   return table
     .split('\n')
@@ -104,7 +104,7 @@ test('SPEC.md has at most 3,000 words, leads to every page of internals, and nam
     assert.ok(existsSync(join(root, 'src/core', path)), path);
 });
 
-/** As GitHub makes them of headings. */
+/** The anchors that GitHub generates for the headings. */
 function anchorsOf(markdown: string): readonly string[] {
   return [...markdown.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
     heading
@@ -114,7 +114,7 @@ function anchorsOf(markdown: string): readonly string[] {
   );
 }
 
-test('links within the documents lead somewhere', () => {
+test('all links within the docs resolve', () => {
   for (const document of documents) {
     const links = [...text(document).matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link);
     for (const link of links.filter((one) => !/^https?:/.test(one))) {

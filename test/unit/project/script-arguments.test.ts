@@ -1,4 +1,7 @@
-/** The options of what `npm run` starts: the usage for --help, a clear word and 2 for what is not understood; nothing runs then. */
+/**
+ * Argument handling of the npm scripts: --help prints the usage, and a bad argument exits with 2. Neither
+ * runs anything.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -21,7 +24,7 @@ const programs = [
 ] as const;
 
 for (const [script, name] of programs) {
-  test(`${name} shows its usage, and refuses what it does not know`, () => {
+  test(`${name} shows its usage, and rejects unknown options`, () => {
     const help = run(script, '--help');
     assert.equal(help.status, 0, help.stderr);
     assert.ok(help.stdout.startsWith(name), help.stdout);
@@ -34,7 +37,7 @@ for (const [script, name] of programs) {
   });
 }
 
-test('a value that is no number, a folder without programs, and a word too much are refused too', () => {
+test('a non-numeric value, a folder without programs and an extra argument are rejected', () => {
   for (const [script, args, message] of [
     ['build/test/simulation/runs/soak.js', ['--seeds', 'many'], /^--seeds takes a number, not "many"\n/],
     ['build/test/simulation/runs/soak.js', ['n1'], /^"n1" is not understood\n/],

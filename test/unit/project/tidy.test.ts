@@ -1,4 +1,4 @@
-/** The rules that carry the architecture: names, who may import whom, what the core may not call. */
+/** Enforces the architecture: file names, allowed imports, and calls that the core must not make. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
@@ -10,7 +10,7 @@ const root = fileURLToPath(new URL('../../../../', import.meta.url));
 interface SourceFile {
   readonly path: string;
   readonly text: string;
-  /** Files of this project that it imports, types left out when `import type`. */
+  /** The project files that this file imports. `typeOnly` marks an `import type`. */
   readonly imports: readonly { readonly path: string; readonly typeOnly: boolean }[];
 }
 
@@ -34,7 +34,7 @@ function filesUnder(folder: string): readonly SourceFile[] {
 const source = filesUnder('src');
 const tests = filesUnder('test');
 
-test('files are named in kebab-case and begin by saying what lives there', () => {
+test('files are named in kebab-case and begin with a head comment', () => {
   for (const { path, text } of [...source, ...tests]) {
     assert.match(path.split('/').at(-1) ?? '', /^[a-z0-9]+(-[a-z0-9]+)*(\.test)?\.ts$/, path);
     assert.match(text, /^(#!.*\n)?\/\*\*/, `${path} has no head comment`);
@@ -70,7 +70,7 @@ function folderOf(path: string): string {
 test('imports go in one direction only', () => {
   for (const { path, imports } of source) {
     const allowed = mayImport[folderOf(path)];
-    assert.ok(allowed !== undefined, `${path}: a folder nobody planned`);
+    assert.ok(allowed !== undefined, `${path}: its folder is not listed in mayImport`);
     for (const imported of imports)
       assert.ok(allowed.includes(folderOf(imported.path)), `${path} imports ${imported.path}`);
   }
@@ -81,7 +81,7 @@ test('the layers of the core and of the command line import downwards only', () 
     const order = layers[folderOf(path)];
     if (order === undefined) continue;
     const layerOf = (file: string) => order.indexOf(folderOf(file.replace('src/', '')));
-    assert.ok(layerOf(path) >= 0, `${path}: a folder that is no layer`);
+    assert.ok(layerOf(path) >= 0, `${path}: its folder is not listed in layers`);
     for (const imported of imports.filter((one) => folderOf(one.path) === folderOf(path)))
       assert.ok(layerOf(imported.path) <= layerOf(path), `${path} imports ${imported.path}`);
   }
@@ -98,7 +98,7 @@ test('only the demo uses the testbed', () => {
   );
 });
 
-test('no two files need each other to run', () => {
+test('there are no import cycles at run time', () => {
   const edges = new Map(
     source.map(({ path, imports }) => [
       path,

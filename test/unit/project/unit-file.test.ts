@@ -1,4 +1,7 @@
-/** The units in deploy/: a hanging worker ends and its guard does not, a server that the worker started is not stopped, systemd reads them. */
+/**
+ * The systemd units in deploy/ are valid. They kill a hung worker, but not its guard or a server that it
+ * started.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,7 +19,7 @@ function settingOf(key: string): string | undefined {
   return new RegExp(`^${key}=(.*)$`, 'm').exec(unit)?.[1];
 }
 
-test('a hanging worker is killed for certain, and nothing but the worker', () => {
+test('systemd kills a hung worker, and only the worker', () => {
   assert.equal(settingOf('Type'), 'notify');
   assert.equal(settingOf('NotifyAccess'), 'all');
   assert.equal(settingOf('WatchdogSignal'), 'SIGKILL');
@@ -50,11 +53,11 @@ test('systemd finds nothing wrong with the units, the optional line included', (
   try {
     const path = join(folder, 'pgkeeper.service');
     const failed = join(folder, 'pgkeeper-failed@pgkeeper.service');
-    // A user that this machine has.
+    // Use a user that exists on this machine.
     const here = unit.replace(/^User=.*$/m, 'User=root').replace(/^Group=.*$/m, 'Group=root');
     writeFileSync(path, here.replace(/^#ExecStopPost/m, 'ExecStopPost'));
     copyFileSync(join(deploy, 'pgkeeper-failed@.service'), failed);
-    // The part that is Debian's, and a program that this machine has.
+    // Add the lines that Debian's unit provides, with a program that exists on this machine.
     const server = join(folder, 'postgresql@15-main.service');
     writeFileSync(
       server,

@@ -1,4 +1,4 @@
-/** What is wrong with a set of settings, all at once. */
+/** Validation of settings. All problems are reported at once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Judged, judge, nodeNameProblem } from '../../../src/settings/check.js';
@@ -37,7 +37,7 @@ test('with a name alone every setting has its documented default', () => {
   assert.equal(settings?.binDirectory, null);
 });
 
-test('events may be kept longer than any timer counts, or for ever', () => {
+test('event_retention may exceed the timer limit, or be unlimited', () => {
   const retention = (text: string) =>
     judged({ node_name: 'n1', event_retention: text }).settings?.eventRetentionMs;
   assert.equal(retention('3650d'), 3650 * 86_400_000);
@@ -46,7 +46,7 @@ test('events may be kept longer than any timer counts, or for ever', () => {
   assert.match(problemsOf({ startup_grace: '90d' })[0] ?? '', /too long/);
 });
 
-test('PgBouncers are named by one admin console each', () => {
+test('each PgBouncer is given by the conninfo of its admin console', () => {
   const consoles = (text: string) => judged({ node_name: 'n1', pgbouncer: text }).settings?.pgbouncer;
   assert.deepEqual(consoles(''), []);
   assert.deepEqual(consoles("host=a port=6432 user=k password='x;y z' ;\n host=b port=6432 user=k\n"), [
@@ -70,13 +70,13 @@ test('PgBouncers are named by one admin console each', () => {
   assert.match(problemsOf({ pgbouncer_timeout: '2min' })[0] ?? '', /at most 1min/);
 });
 
-test('what is shown of PgBouncers holds no password', () => {
+test('PgBouncer passwords are masked for display', () => {
   const shown = maskConsoles("host=a port=1 user=k password='x;y z';postgresql://k:geheim@b:2/pgbouncer");
   assert.doesNotMatch(shown, /x;y|geheim/);
   assert.match(shown, /host=a.*@b:2/);
 });
 
-test('the decisions know whether there is a PgBouncer', () => {
+test('the core knows whether a PgBouncer is configured', () => {
   const core = (given: Given) => {
     const { settings } = judged({ node_name: 'n1', ...given });
     assert.ok(settings !== null);
@@ -86,7 +86,7 @@ test('the decisions know whether there is a PgBouncer', () => {
   assert.equal(core({ pgbouncer: 'host=a port=1 user=k', pgbouncer_timeout: '2s' }), 2000);
 });
 
-test('a missing name is a problem that says where it belongs', () => {
+test('a missing node_name is reported with where to set it', () => {
   assert.match(judged({}).problems[0] ?? '', /node_name is not set.*postgresql\.conf/);
 });
 
@@ -99,7 +99,7 @@ test('lease_ttl must be shorter than T, and the message shows both values', () =
   assert.deepEqual(problemsOf({ lease_ttl: '14999ms' }), []);
 });
 
-test('a T too short for any lease is refused even where lease_ttl was left alone', () => {
+test('a T too short for any lease is refused even with the default lease_ttl', () => {
   assert.match(
     problemsOf({ keepalive_time: '60ms', keepalive_count: '2' })[0] ?? '',
     /T = 120ms.*too short.*80ms.*150ms/,
@@ -107,7 +107,7 @@ test('a T too short for any lease is refused even where lease_ttl was left alone
   assert.deepEqual(problemsOf({ keepalive_time: '100ms', keepalive_count: '3' }), []);
 });
 
-test('all problems are told at once, each with value and source', () => {
+test('all problems are reported at once, each with value and source', () => {
   const problems = problemsOf({
     keepalive_time: 'soon',
     keepalive_count: '3s',
@@ -148,13 +148,13 @@ test('names that PostgreSQL could not show are refused', () => {
   assert.match(nodeNameProblem('PgKeeper_Hold') ?? '', /reserved/);
 });
 
-test('a conninfo that cannot be read is told without its text', () => {
+test('an invalid conninfo is reported without its text', () => {
   const [problem] = judged({ node_name: 'n1' }, "host=a password='secret").problems;
   assert.match(problem ?? '', /local server: unterminated/);
   assert.doesNotMatch(problem ?? '', /secret/);
 });
 
-test('what was derived is shown with where it came from', () => {
+test('a derived value shows what it was derived from', () => {
   const { values } = judged({ node_name: 'n1', keepalive_time: '1s' });
   assert.deepEqual(values.get('lease_ttl'), {
     name: 'lease_ttl',
@@ -163,7 +163,7 @@ test('what was derived is shown with where it came from', () => {
   });
 });
 
-test('decisions get the settings they depend on', () => {
+test('the core receives the settings that it needs', () => {
   const { settings } = judged({ node_name: 'n1', fencing_command: 'true', priority: '0' });
   assert.ok(settings);
   const core = coreSettingsOf(settings, 7);

@@ -59,7 +59,7 @@ test('includes are followed, folders in the order of their names, and the last v
   assert.equal(lastValue(entries, 'b'), '1');
 });
 
-test('a missing file, a broken line and a loop of includes are problems with their place', () => {
+test('a missing file, a broken line and an include loop are reported with their location', () => {
   const main = write('loop.conf', "include 'loop.conf'\n???\ninclude 'absent.conf'\n");
   const { problems } = readConfigurationFile(main);
   assert.ok(problems.some((problem) => /included too deep/.test(problem)));
@@ -67,7 +67,7 @@ test('a missing file, a broken line and a loop of includes are problems with the
   assert.ok(problems.some((problem) => /absent\.conf: it does not exist/.test(problem)));
 });
 
-test("the original's spelling means the same setting", () => {
+test('the original pg_keeper’s setting names are aliases', () => {
   const path = write('old.conf', 'pg_keeper.keepalives_time = 2\npg_keeper.keepalives_count = 4\n');
   const { entries, unknown } = entriesOfFile(readConfigurationFile(path).entries, 'file');
   assert.deepEqual(unknown, []);
@@ -80,7 +80,7 @@ test("the original's spelling means the same setting", () => {
   );
 });
 
-test('unknown names are told with the nearest known one; the keeper’s own marks are not', () => {
+test('unknown settings are reported with the closest known name, but pgkeeper’s internal ones are not', () => {
   const path = write(
     'typo.conf',
     'pg_keeper.keepalive_tme = 1\npg_keeper.fenced = on\nkeepalive_count = 3\nport = 1\n',
@@ -90,14 +90,10 @@ test('unknown names are told with the nearest known one; the keeper’s own mark
   assert.match(asFile[0] ?? '', /line 1.*keepalive_tme.*do you mean pg_keeper\.keepalive_time\?/);
   assert.match(asFile[1] ?? '', /line 3: write pg_keeper\.keepalive_count instead/);
   assert.equal(asFile.length, 2);
-  assert.equal(
-    entriesOfFile(entries, 'server').unknown.length,
-    1,
-    "the server's own settings are none of ours",
-  );
+  assert.equal(entriesOfFile(entries, 'server').unknown.length, 1, 'PostgreSQL’s own settings are ignored');
 });
 
-test('later places win, and each value knows its place', () => {
+test('later sources win, and each value records its source', () => {
   const merged = mergeEntries([
     [{ name: 'priority', text: '1', source: { kind: 'file', path: 'f', line: 3 } }],
     entriesOfEnvironment({ PGKEEPER_PRIORITY: '2', PGKEEPER_EVENT: 'x' }),
@@ -113,7 +109,7 @@ test('later places win, and each value knows its place', () => {
   assert.equal(sourceOf('log_level'), 'default');
 });
 
-test('every setting has one name in each place, and no two share one', () => {
+test('every setting has a unique name, and matching variable and flag names', () => {
   const names = definitions.flatMap(({ name, aliases }) => [name, ...(aliases ?? [])]);
   assert.equal(new Set(names).size, names.length);
   assert.equal(environmentName('keepalive_time'), 'PGKEEPER_KEEPALIVE_TIME');
@@ -128,14 +124,14 @@ function dataDirectory(name: string, conf: string, auto = ''): string {
   return join(folder, name);
 }
 
-test('a data directory tells the socket and port its server will have', () => {
+test('the server’s socket and port are read from its data directory', () => {
   const path = dataDirectory('plain', "port = 5544\nunix_socket_directories = '/run/a, /run/b'\n");
   const directory = readDataDirectory(path);
   assert.ok(typeof directory !== 'string');
   assert.equal(localConninfo(directory), 'host=/run/a port=5544');
 });
 
-test('without sockets the loopback is used, and a running server counts more than its files', () => {
+test('without sockets localhost is used, and postmaster.pid overrides the configuration', () => {
   const path = dataDirectory('running', "port = 5544\nunix_socket_directories = ''\n");
   const down = readDataDirectory(path);
   assert.ok(typeof down !== 'string');
@@ -160,7 +156,7 @@ test("Debian's configuration folder leads to the data directory, and the data di
   }
 });
 
-test('a folder that is no data directory is named', () => {
+test('a folder that is not a data directory is named in the error', () => {
   assert.match(String(readDataDirectory(join(folder, 'nowhere'))), /nowhere is not a data directory/);
 });
 
@@ -179,7 +175,7 @@ test('while the server is down its files are read, and flags still win', async (
   assert.deepEqual(loaded.problems, []);
   assert.equal(loaded.server.kind, 'files');
   assert.equal(loaded.settings?.nodeName, 'n7');
-  assert.equal(loaded.settings?.priority, 6, 'postgresql.auto.conf counts last');
+  assert.equal(loaded.settings?.priority, 6, 'postgresql.auto.conf is read last');
   assert.equal(loaded.settings?.keepaliveTimeMs, 1000);
   assert.equal(loaded.settings?.dataDirectory, path);
   assert.equal(loaded.ownConninfo, `host=${folder} port=1`);
@@ -192,7 +188,7 @@ const longer = {
   source: { kind: 'server', path: 'conf', line: 1 },
 } as const;
 
-test('what a server said when it answered counts until it answers again', async () => {
+test('the settings last read from the server apply until it answers again', async () => {
   const heard = { entries: [fence, longer], dataDirectory: '/data' };
   const flags = [
     { name: 'conninfo', text: `host=${folder} port=2`, source: { kind: 'flag', flag: '-h' } },
@@ -205,7 +201,7 @@ test('what a server said when it answered counts until it answers again', async 
   assert.equal(loaded.settings?.dataDirectory, '/data');
 });
 
-test('its files come before that, as far as they can be read', async () => {
+test('the server’s files override remembered settings, as far as they are readable', async () => {
   const heard = { entries: [fence, longer], dataDirectory: null };
   const load = (conf: string) => {
     const env = { PGDATA: dataDirectory('heard', `port = 1\npg_keeper.node_name = 'n7'\n${conf}`) };
@@ -214,13 +210,13 @@ test('its files come before that, as far as they can be read', async () => {
   const whole = await load('');
   assert.equal(whole.server.kind, 'files');
   assert.equal(whole.settings?.fencingCommand, 'fence', 'given on the command line of the server');
-  assert.equal(whole.settings?.keepaliveTimeMs, 5000, 'the line was taken out');
+  assert.equal(whole.settings?.keepaliveTimeMs, 5000, 'the line was removed');
   const torn = await load("include 'nowhere.conf'\npg_keeper.keepalive_count = 4\n");
-  assert.equal(torn.settings?.keepaliveTimeMs, 9000, 'the line may stand in the file that is not there');
+  assert.equal(torn.settings?.keepaliveTimeMs, 9000, 'the line may be in the missing file');
   assert.equal(torn.settings?.keepaliveCount, 4);
 });
 
-test('without a server and a data directory nothing but the given values is known', async () => {
+test('without a server or data directory, only the given values are known', async () => {
   const loaded = await loadSettings({
     configFile: null,
     env: {},

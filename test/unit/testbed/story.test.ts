@@ -1,4 +1,4 @@
-/** The logs of a test cluster as one story. */
+/** Merging the logs of a test cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { storyOf } from '../../../src/testbed/story.js';
@@ -15,7 +15,7 @@ const server = [
   ...[1, 2, 3, 4].map((i) => `2026-01-02 03:04:0${i + 5}.500 UTC [${i}]  LOG:  again`),
 ].join('\n');
 
-test('tells what all logs say in the order in which it happened, and repetitions three times', () => {
+test('merges the logs by time, and shows a repeated line at most three times', () => {
   const story = storyOf(
     [
       { who: 'n1 worker', text: worker },
@@ -36,6 +36,6 @@ test('tells what all logs say in the order in which it happened, and repetitions
   ]);
 });
 
-test('tells the end of a long one', () => {
+test('shows only the end of a long log', () => {
   assert.equal(storyOf([{ who: 'n1', text: worker }], 1), '03:04:07.000 n1 [fenced] retired');
 });

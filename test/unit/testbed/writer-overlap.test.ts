@@ -1,4 +1,4 @@
-/** What counts as two servers that write at the same time: the measure that the real-server tests are judged by. */
+/** The measure of overlap between two masters, which the tests on real servers rely on. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Acknowledged, overlapOf } from '../../../src/testbed/writer.js';
@@ -13,21 +13,21 @@ const row = (id: number, server: string, sentAt: number, at: number): Acknowledg
 const before = row(1, 'n1', 0, 10);
 const next = row(2, 'n2', 90, 100);
 
-test('one server after the other is no overlap', () => {
+test('masters that write one after the other do not overlap', () => {
   assert.equal(overlapOf([before, next]), 0);
   assert.equal(overlapOf([before, next], new Set()), 0);
 });
 
-test('a deposed server that takes a new write is one, whoever has the row', () => {
+test('a new write on a deposed master is an overlap, whichever server has the row', () => {
   const rows = [before, next, row(3, 'n1', 120, 130)];
   assert.equal(overlapOf(rows), 30);
   assert.equal(overlapOf(rows, new Set()), 20);
   assert.equal(overlapOf(rows, new Set([3])), 30);
 });
 
-test('an old write that is acknowledged late is one only if the next master lacks it', () => {
+test('a late acknowledgement of an old write is an overlap only if the new master lacks the row', () => {
   const rows = [before, next, row(3, 'n1', 20, 150)];
-  assert.equal(overlapOf(rows), 50, 'nothing is known of the rows');
+  assert.equal(overlapOf(rows), 50, 'the missing rows are unknown');
   assert.equal(overlapOf(rows, new Set([3])), 50);
   assert.equal(overlapOf(rows, new Set()), 0);
 });
@@ -37,7 +37,7 @@ test('a late acknowledgement does not hide a later write', () => {
   assert.equal(overlapOf(rows, new Set()), 40);
 });
 
-test('so too where it is all that the deposed server tells of', () => {
+test('the same applies if the late acknowledgement is the deposed master’s only one', () => {
   const rows = [next, row(3, 'n1', 20, 150), row(4, 'n2', 190, 200)];
   assert.equal(overlapOf(rows, new Set()), 0);
   assert.equal(overlapOf(rows, new Set([3])), 50);

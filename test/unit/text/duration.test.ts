@@ -1,4 +1,4 @@
-/** Durations as people write them. */
+/** Parsing and formatting of durations. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -29,7 +29,7 @@ test('blanks around and before the unit do not matter, fractions are allowed', (
   assert.equal(ms('.5min'), 30_000);
 });
 
-test('what is no duration is refused with its text and what would do', () => {
+test('an invalid duration is refused with its text and an example', () => {
   assert.match(String(ms('soon')), /"soon" is not a duration.*500ms/);
   assert.match(String(ms('')), /not a duration/);
   assert.match(String(ms('5 parsecs')), /unknown unit "parsecs".*us, ms, s, min, h and d/);
@@ -38,10 +38,10 @@ test('what is no duration is refused with its text and what would do', () => {
   assert.match(String(ms('-5s')), /negative/);
   assert.match(String(ms('1e999s')), /too long/);
   assert.match(String(ms('100d')), /too long/);
-  assert.match(String(ms('5constructor')), /unknown unit/, "an object's own words are no units");
+  assert.match(String(ms('5constructor')), /unknown unit/, 'properties of Object are not units');
 });
 
-test('what is written is read back the same', () => {
+test('formatting and parsing round-trip', () => {
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 2_147_483_647 }), (value) => {
       assert.equal(ms(formatDuration(value)), value);
