@@ -1,4 +1,4 @@
-/** For the programs under test/ that `npm run` starts; they import it as "#arguments", wherever they are compiled to. */
+/** Types for the programs under test/ that `npm run` starts. They import this module as "#arguments". */
 import type { ParseArgsConfig, parseArgs } from 'node:util';
 
 interface Usage {

@@ -1,16 +1,19 @@
-// The options of `npm run soak`, `bench`, `faults` and of `npm test`: --help prints the usage, what is not understood ends the process with 2,
-// as pgkeeper itself does.
+// Parses the options of `npm test` and of `npm run soak`, `bench` and `faults`. --help prints the usage.
+// Wrong usage exits with 2, as pgkeeper itself does.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
-/** Says what is wrong, then the usage. */
+/** Prints the error and the usage, and exits with 2. */
 export function wrongUsage(message, usage) {
   console.error(`${message}\n\n${usage}`);
   process.exit(2);
 }
 
-/** As util.parseArgs. `numbers`: options whose value is one. `positionals`: how many there may be. --bin is where PostgreSQL's programs are. */
+/**
+ * Like util.parseArgs. `numbers` lists the options that take a number, and `positionals` is the maximum
+ * number of positional arguments. --bin must name a folder with PostgreSQL's programs.
+ */
 export function readArguments({
   usage,
   options,
@@ -18,7 +21,7 @@ export function readArguments({
   positionals = 0,
   args = process.argv.slice(2),
 }) {
-  const parsed = parsedBy(usage, { options: { ...options, help: { type: 'boolean' } }, args });
+  const parsed = parseOrExit(usage, { options: { ...options, help: { type: 'boolean' } }, args });
   if (parsed.values.help === true) {
     console.log(usage);
     process.exit(0);
@@ -36,12 +39,12 @@ export function readArguments({
   return parsed;
 }
 
-function parsedBy(usage, config) {
+function parseOrExit(usage, config) {
   try {
     return parseArgs({ ...config, allowPositionals: true });
   } catch (error) {
     if (!String(error.code).startsWith('ERR_PARSE_ARGS_')) throw error;
-    // Its further sentences are about names of files that begin with a dash.
+    // Keep only the first sentence. The rest is about file names that begin with a dash.
     return wrongUsage(error.message.split('. ')[0], usage);
   }
 }

@@ -1,4 +1,4 @@
-// `npm run bench`: installs what is missing, compiles, measures (test/bench/main.ts has the options).
+// `npm run bench`: installs what is missing, compiles, and runs test/bench/main.ts, which has the options.
 import { join } from 'node:path';
 import { runProgram } from './run-program.mjs';
 import { build, compile, installDependencies, root, withServer } from './setup.mjs';

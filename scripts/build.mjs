@@ -1,5 +1,5 @@
-// Bundles src/cli/pgkeeper.ts into dist/pgkeeper.js plus chunks: each command's code is a chunk of its own, so that starting is fast.
-// Packages that look for files beside themselves stay outside and are loaded from node_modules.
+// Bundles src/cli/pgkeeper.ts into dist/pgkeeper.js. Each command is a separate chunk, so that the program
+// starts fast. Packages that look for files in their own folder are not bundled, and load from node_modules.
 import { chmodSync, readFileSync, rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -7,7 +7,7 @@ import { build } from 'esbuild';
 const root = fileURLToPath(new URL('..', import.meta.url));
 rmSync(`${root}/dist`, { recursive: true, force: true });
 
-/** pg-format asks for its word list by a computed path, which no bundler can follow. */
+/** pg-format requires its list of reserved words by a computed path, which a bundler cannot follow. */
 const literalRequires = {
   name: 'literal-requires',
   setup: ({ onLoad }) => {
@@ -33,7 +33,7 @@ await build({
   logLevel: 'warning',
   plugins: [literalRequires],
   external: ['node-pg-migrate', 'pino', 'pg-native'],
-  // The bundled CommonJS packages ask for Node's modules with require.
+  // The bundled CommonJS packages load Node's modules with require.
   banner: {
     js: "import { createRequire as nodeRequire } from 'node:module'; const require = nodeRequire(import.meta.url);",
   },

@@ -1,4 +1,4 @@
-// `npm run demo`: installs what is missing, builds, runs `pgkeeper demo` with the same options.
+// `npm run demo`: installs what is missing, builds, and runs `pgkeeper demo` with the same options.
 import { join } from 'node:path';
 import { runProgram } from './run-program.mjs';
 import { build, installDependencies, root, withServer } from './setup.mjs';

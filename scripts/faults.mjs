@@ -1,5 +1,5 @@
-// `npm run faults [-- PATTERN]`: every case of the fault suite on real servers, each on a host of its own (a network namespace, so
-// root only). A full run writes docs/faults.md; with PATTERN the files whose path contains it are run, and nothing is written.
+// `npm run faults [-- PATTERN]`: runs the fault suite on real servers. Each server has its own network
+// namespace, so this needs root. A full run writes docs/faults.md. A run with PATTERN or --case does not.
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -11,10 +11,11 @@ import { filesIn, finish, minute, round, total } from './rounds.mjs';
 import { anyServer, build, compile, installDependencies, root } from './setup.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
-  PATTERN          the files of test/faults whose path contains it (default: all, and docs/faults.md is written)
-  --case TEXT      only the cases whose name contains it, as docs/faults.md has them
-  --bin DIR        PostgreSQL's programs in DIR
-  --records FILE   keeps there what was measured, with every event, as JSON lines`;
+  PATTERN          run only the files of test/faults whose path contains it
+                   (default: run all, and write docs/faults.md)
+  --case TEXT      run only the cases whose name in docs/faults.md contains TEXT
+  --bin DIR        use the PostgreSQL programs in DIR
+  --records FILE   save the measurements and all events as JSON lines`;
 const { values, positionals } = readArguments({
   usage,
   options: { case: { type: 'string' }, bin: { type: 'string' }, records: { type: 'string' } },
@@ -29,7 +30,7 @@ build();
 keepServersInMemory();
 const paceOf = measurePace();
 
-/** As a reader wants them: one link, many links, one process, what runs out, several things at once. */
+/** The order of the report, from simple faults to combined ones. */
 const order =
   'cuts five-hosts links freezes workers standbys held-up-replay clocks resources disks double-faults sync-off'.split(
     ' ',
@@ -37,7 +38,7 @@ const order =
 const place = (file) => [...order, basename(file, '.test.js')].indexOf(basename(file, '.test.js'));
 const files = filesIn('faults', pattern).sort((a, b) => place(a) - place(b));
 if (files.length === 0)
-  wrongUsage(`no file has "${pattern}" in its path; there are ${order.join(', ')}`, usage);
+  wrongUsage(`no file has "${pattern}" in its path; the files are ${order.join(', ')}`, usage);
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-faults-'));
 const recordsPath = join(folder, 'records');
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }));

@@ -1,5 +1,5 @@
-// Where test servers keep their data: in memory if there is room. A disk that is busy with something else holds up a whole machine for
-// longer than the short leases of test clusters last, and then one failover too many is seen.
+// Keeps the data of test servers in memory, if there is room. A busy disk can stall the machine for longer
+// than the short leases of test clusters, which causes an unexpected failover.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { freemem } from 'node:os';
@@ -8,7 +8,7 @@ import { join } from 'node:path';
 const memory = '/dev/shm';
 const neededBytes = 8 * 2 ** 30;
 
-/** Some tests run programs that they have written there. */
+/** Whether programs in this folder can be executed. Some tests write programs there. */
 function runsPrograms(folder) {
   const probe = join(folder, 'probe');
   writeFileSync(probe, '#!/bin/sh\n', { mode: 0o755 });
@@ -17,7 +17,7 @@ function runsPrograms(folder) {
   return status === 0;
 }
 
-/** Sets TMPDIR for everything that is started from here on, unless it is set, and removes the folder at the end. */
+/** Sets TMPDIR for all later child processes, unless it is already set. Removes the folder on exit. */
 export function keepServersInMemory() {
   if (process.env.TMPDIR !== undefined || !existsSync(memory)) return;
   const { bavail, bsize } = statfsSync(memory);

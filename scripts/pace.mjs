@@ -1,9 +1,9 @@
-// How slow this machine is: test clusters get a T in which their processes can start here.
+// Measures the machine's speed, so that test clusters get a T in which their processes can start.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { root } from './setup.mjs';
 
-/** A start of the program takes so long, ms, where keepalive_time = 1 s is enough. */
+/** The program's start-up time, in ms, on a machine where keepalive_time = 1 s is enough. */
 const usualMs = 125;
 
 function startMs() {
@@ -13,15 +13,18 @@ function startMs() {
   return performance.now() - began;
 }
 
-function measured() {
+function measureKeepaliveMs() {
   const ms = Math.min(startMs(), startMs(), startMs());
   return Math.min(2500, Math.max(1000, Math.round((10 * ms) / usualMs) * 100));
 }
 
-/** How long keepalive_time is in test clusters: PGKEEPER_TEST_KEEPALIVE_MS, or by a measurement. Gives the environment for so many times that. */
+/**
+ * Takes the keepalive_time of test clusters from PGKEEPER_TEST_KEEPALIVE_MS, or from a measurement. Returns a
+ * function that builds the environment for a multiple of it.
+ */
 export function measurePace() {
   const given = process.env.PGKEEPER_TEST_KEEPALIVE_MS;
-  const keepaliveMs = given === undefined ? measured() : Number(given);
+  const keepaliveMs = given === undefined ? measureKeepaliveMs() : Number(given);
   if (keepaliveMs !== 1000)
     console.log(`\nTest clusters run with keepalive_time = ${keepaliveMs} ms instead of 1000.`);
   return (times) => ({ PGKEEPER_TEST_KEEPALIVE_MS: String(Math.round(times * keepaliveMs)) });

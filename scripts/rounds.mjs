@@ -1,4 +1,4 @@
-// Runs compiled test files round by round and counts what passed: used by `npm test` and `npm run faults`.
+// Runs compiled test files in rounds and counts the results, for `npm test` and `npm run faults`.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
@@ -10,7 +10,9 @@ import { root } from './setup.mjs';
 const built = join(root, 'build', 'test');
 export const minute = 60_000;
 
-/** Test files of a folder of test/ whose path contains `pattern`, without what an older build left. */
+/**
+ * The compiled test files in a folder of test/ whose path contains `pattern`. Skips those without a source.
+ */
 export function filesIn(folder, pattern) {
   const path = join(built, folder);
   const all = existsSync(path) ? readdirSync(path, { recursive: true }) : [];
@@ -23,11 +25,11 @@ export function filesIn(folder, pattern) {
 }
 
 export const total = { passed: 0, failed: 0, skipped: 0 };
-/** Told once more at the very end: what was printed at the time may be thousands of lines before. */
+/** Failures are printed again at the end, because the first report may be thousands of lines earlier. */
 const failures = [];
-const unsteady = [];
+const flaky = [];
 
-/** The first lines say what is wrong, the rest is what servers and workers said. */
+/** The start of an error message. It states the failure, and the logs of servers and workers follow. */
 function headOf(error) {
   const { message = '' } = error?.cause ?? error ?? {};
   const lines = String(message)
@@ -58,42 +60,42 @@ export async function round(title, files, { concurrency, environment = {}, timeo
   });
   if (!secondTry || failed.length === 0) return count(first);
   count(first.filter(({ file }) => !failed.includes(file)));
-  console.log(`\n== ${title}: once more, what failed`);
+  console.log(`\n== ${title}: retrying the files that failed`);
   const second = await runFiles(title, failed, { concurrency: 1, timeout: timeoutMs });
   count(second);
-  const isSteady = (one) => second.some(({ file, lines }) => file === one.file && lines.length > 0);
-  unsteady.push(
-    ...first.filter((one) => failed.includes(one.file) && !isSteady(one)).flatMap(({ lines }) => lines),
+  const failedAgain = (one) => second.some(({ file, lines }) => file === one.file && lines.length > 0);
+  flaky.push(
+    ...first.filter((one) => failed.includes(one.file) && !failedAgain(one)).flatMap(({ lines }) => lines),
   );
 }
 
 /**
- * Begins a round that needs nothing but processors, beside rounds that wait most of the time. Returns what waits for its end, prints
- * what it has said and counts it.
+ * Starts a CPU-bound round in the background, beside rounds that mostly wait. Returns a function that waits
+ * for it, prints its output and counts its results.
  */
 export function roundAside(title, files, options) {
   const child = fork(join(root, 'scripts', 'round-aside.mjs'), [JSON.stringify([title, files, options])], {
     silent: true,
   });
-  const said = [];
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => said.push(chunk));
-  let theirs = {
+  const output = [];
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => output.push(chunk));
+  let result = {
     total: { passed: 0, failed: 1, skipped: 0 },
     failures: [`  ${title}: ended without a result`],
   };
   child.on('message', (message) => {
-    theirs = message;
+    result = message;
   });
   const ended = once(child, 'close');
   return async () => {
     await ended;
-    await new Promise((resolve) => process.stdout.write(Buffer.concat(said), resolve));
-    for (const outcome of Object.keys(total)) total[outcome] += theirs.total[outcome];
-    failures.push(...theirs.failures);
+    await new Promise((resolve) => process.stdout.write(Buffer.concat(output), resolve));
+    for (const outcome of Object.keys(total)) total[outcome] += result.total[outcome];
+    failures.push(...result.failures);
   };
 }
 
-/** What the rounds of this process have come to. */
+/** The results of this process's rounds. */
 export function tally() {
   return { total, failures };
 }
@@ -105,29 +107,32 @@ function count(outcomes) {
   }
 }
 
-/** One outcome a test; `lines` are those of a failure. */
+/** Returns one outcome for each test. `lines` describes a failure. */
 async function runFiles(title, files, options) {
   const outcomes = [];
   const stream = run({ files, ...options });
   let place = 0;
-  /** A step is reported from the helper that defines it, what is around it from its own file, and after it. */
-  const takeIn = ({ nesting, file }, ...found) => {
+  /**
+   * A subtest reports the file of the helper that defines it. The top-level test is reported afterwards with
+   * the real test file, which is then assigned to its subtests.
+   */
+  const record = ({ nesting, file }, ...found) => {
     outcomes.push(...found);
     if (nesting > 0) return;
     for (; place < outcomes.length; place += 1) outcomes[place].file = file;
   };
   stream.on('test:pass', (test) => {
-    if (test.details.type === 'suite') return takeIn(test);
+    if (test.details.type === 'suite') return record(test);
     const isSkipped = test.skip !== undefined && test.skip !== false;
-    takeIn(test, { outcome: isSkipped ? 'skipped' : 'passed', lines: [] });
+    record(test, { outcome: isSkipped ? 'skipped' : 'passed', lines: [] });
   });
   stream.on('test:fail', (test) => {
     const { name, details } = test;
-    // A suite fails with its tests; what breaks it besides, such as its preparation, is a failure of its own.
-    if (details.error?.failureType === 'subtestsFailed') return takeIn(test);
+    // Do not count a suite that failed only through its tests. Any other failure, such as in a hook, counts.
+    if (details.error?.failureType === 'subtestsFailed') return record(test);
     const isUnsafe = isSafetyViolation(details.error);
     const heading = `  ${title}: ${name}${isUnsafe ? ' (SAFETY VIOLATION)' : ''}`;
-    takeIn(test, { outcome: 'failed', isUnsafe, lines: [heading, ...headOf(details.error)] });
+    record(test, { outcome: 'failed', isUnsafe, lines: [heading, ...headOf(details.error)] });
   });
   await new Promise((resolve, reject) => {
     const output = stream.compose(new spec());
@@ -138,15 +143,15 @@ async function runFiles(title, files, options) {
   return outcomes;
 }
 
-/** Says what came of all rounds and ends the process. */
+/** Prints the summary of all rounds and exits. */
 export function finish() {
-  if (unsteady.length > 0)
-    console.log(`\nfailed at first, and passed when run again alone:\n${unsteady.join('\n')}`);
+  if (flaky.length > 0)
+    console.log(`\nfailed at first, and passed when run again alone:\n${flaky.join('\n')}`);
   if (failures.length > 0) console.log(`\nfailed:\n${failures.join('\n')}`);
   console.log(`\n${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
   if (total.passed + total.failed + total.skipped === 0)
     console.log(
-      'No test has run: PATTERN is a part of the path of a test file, such as "witness". See --help.',
+      'No test ran. PATTERN must be part of the path of a test file, such as "witness". See --help.',
     );
   process.exit(total.failed === 0 && total.passed > 0 ? 0 : 1);
 }

@@ -1,4 +1,4 @@
-// What the demo, the tests and the benchmark need before they can run, made on a machine that has nothing but Node.js.
+// Installs and builds what the demo, the tests and the benchmark need, on a machine that has only Node.js.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,15 +16,18 @@ export function installDependencies() {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   if (major < 20 || (major === 20 && minor < 19))
     throw new Error(`Node.js 20.19 or newer is needed, this is ${process.version}`);
-  // Nothing to do where node_modules is as the lock file says.
-  const mark = join(root, 'node_modules', '.package-lock.json');
-  if (existsSync(mark) && statSync(mark).mtimeMs >= statSync(join(root, 'package-lock.json')).mtimeMs) return;
-  // With NODE_ENV=production npm would leave out what builds and tests.
+  // Skip the installation if node_modules is at least as new as the lock file.
+  const marker = join(root, 'node_modules', '.package-lock.json');
+  if (existsSync(marker) && statSync(marker).mtimeMs >= statSync(join(root, 'package-lock.json')).mtimeMs)
+    return;
+  // With NODE_ENV=production, npm would otherwise omit the build and test tools.
   run('npm', ['ci', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error']);
 }
 
-/** The demo's and the tests' own search for PostgreSQL, bundled by itself: what to install is decided before all is compiled. */
-async function search() {
+/**
+ * Loads src/process/find-postgres.ts. It is bundled separately, because it is needed before the compilation.
+ */
+async function loadFindPostgres() {
   const { buildSync } = await import('esbuild');
   const outfile = join(root, 'build', 'find-postgres.mjs');
   const source = join(root, 'src', 'process', 'find-postgres.ts');
@@ -32,27 +35,27 @@ async function search() {
   return import(pathToFileURL(outfile).href);
 }
 
-/** The system's newest PostgreSQL 14 to 18, as `{ binDirectory, major }`; null = none. */
+/** The system's newest PostgreSQL 14 to 18 as `{ binDirectory, major }`, or null if there is none. */
 export async function systemServer() {
-  const { systemInstallations } = await search();
+  const { systemInstallations } = await loadFindPostgres();
   return systemInstallations()[0] ?? null;
 }
 
 /**
- * Folder of the programs of that major version from conda-forge, some 60 MB that the first call installs under build/. Null = neither
- * micromamba nor mamba nor conda is on this machine, or they could not.
+ * The bin folder of this major version from conda-forge. The first call installs about 60 MB under build/.
+ * Returns null if micromamba, mamba and conda are all missing, or if the installation fails.
  */
 export function condaServer(major) {
   const place = join(root, 'build', 'servers', String(major));
   const programs = join(place, 'bin');
-  const mark = join(place, 'complete');
-  if (existsSync(mark)) return programs;
+  const marker = join(place, 'complete');
+  if (existsSync(marker)) return programs;
   const installer = ['micromamba', 'mamba', 'conda'].find(
     (name) => spawnSync(name, ['--version']).status === 0,
   );
   if (installer === undefined) return null;
   rmSync(place, { recursive: true, force: true });
-  console.log(`PostgreSQL ${major} from conda-forge, with ${installer}, into ${place}`);
+  console.log(`Installing PostgreSQL ${major} from conda-forge with ${installer} into ${place}`);
   const source = ['--override-channels', '--channel', 'conda-forge', `postgresql=${major}`];
   const { status, stdout, stderr } = spawnSync(
     installer,
@@ -61,20 +64,22 @@ export function condaServer(major) {
   );
   if (status !== 0) {
     console.log(
-      `!! ${installer} could not: ${(stderr.trim() || stdout.trim()).split('\n').slice(-5).join('\n')}`,
+      `!! ${installer} could not install PostgreSQL ${major}: ${(stderr.trim() || stdout.trim()).split('\n').slice(-5).join('\n')}`,
     );
     return null;
   }
-  writeFileSync(mark, '');
+  writeFileSync(marker, '');
   return programs;
 }
 
-/** For a script that needs a server, of whatever version; null = there is none, which the program itself explains. */
+/**
+ * The bin folder of any supported version. Returns null if there is none, which the program itself reports.
+ */
 export async function anyServer() {
   return (await systemServer())?.binDirectory ?? condaServer(18);
 }
 
-/** The arguments given to the demo or the benchmark, and where a server is. */
+/** Adds --bin to the arguments of the demo or the benchmark, unless they have --bin or --help. */
 export async function withServer(given) {
   const isGiven = given.some((one) => /^--(bin|help)\b/.test(one));
   const programs = isGiven ? null : await anyServer();
@@ -90,9 +95,9 @@ export function bareServer(programs) {
   return bare;
 }
 
-/** Why the user who runs the servers cannot run those programs; null = can. */
+/** Why the user who runs the servers cannot execute these programs, or null if that user can. */
 export async function whyOutOfReach(folder) {
-  return (await search()).whyOutOfReach(folder);
+  return (await loadFindPostgres()).whyOutOfReach(folder);
 }
 
 export function build() {

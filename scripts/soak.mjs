@@ -1,4 +1,4 @@
-// `npm run soak`: the simulation for as long as you like (test/simulation/runs/soak.ts has the options). Needs no PostgreSQL.
+// `npm run soak`: compiles and runs test/simulation/runs/soak.ts, which has the options. Needs no PostgreSQL.
 import { join } from 'node:path';
 import { runProgram } from './run-program.mjs';
 import { compile, installDependencies, root } from './setup.mjs';

@@ -1,6 +1,7 @@
-// Reads scripts of the extension: the statements in them, and which object each one makes. Only as much SQL as the parts use.
+// Splits an extension script into statements, and finds the object that each one creates. It understands only
+// the SQL that extension/sql uses.
 
-/** Cuts a script into its statements; comments before a statement and psql's lines are left out. */
+/** Splits a script into statements. Drops psql commands and the comments before a statement. */
 export function statementsOf(script) {
   const statements = [];
   const text = script.replaceAll(/^\\.*$/gm, '');
@@ -8,23 +9,24 @@ export function statementsOf(script) {
   let at = 0;
   while (at < text.length) {
     const rest = text.slice(at);
-    const jump = /^(--[^\n]*\n?|'(?:[^']|'')*'|(\$\w*\$)[\s\S]*?\2|[^;'$-]+|[\s\S])/.exec(rest)[0];
-    if (jump === ';') {
+    const token = /^(--[^\n]*\n?|'(?:[^']|'')*'|(\$\w*\$)[\s\S]*?\2|[^;'$-]+|[\s\S])/.exec(rest)[0];
+    if (token === ';') {
       statements.push(text.slice(from, at + 1));
       from = at + 1;
     }
-    at += jump.length;
+    at += token.length;
   }
-  if (withoutComments(text.slice(from)) !== '') throw new Error(`no end: ${text.slice(from, from + 80)}`);
+  if (withoutComments(text.slice(from)) !== '')
+    throw new Error(`statement without a closing semicolon: ${text.slice(from, from + 80)}`);
   return statements.map(withoutComments);
 }
 
-/** Without the comments that stand before it; those within it stay. */
+/** Removes the comments before a statement, and keeps those inside it. */
 function withoutComments(statement) {
   return statement.replace(/^(\s+|--[^\n]*(\n|$))+/, '');
 }
 
-/** What a function is known by: its name and the types of what goes in. Every parameter of ours has a name. */
+/** A function's name and input types. Assumes that every parameter has a name. */
 function signatureOf(name, parameters) {
   const types = parameters
     .split(',')
@@ -46,7 +48,10 @@ const kinds = [
   [/^select pg_catalog\.pg_extension_config_dump\('([^']+)'/, 'dumped'],
 ];
 
-/** {kind, name, table, text}; for a function also `shape`: what CREATE OR REPLACE cannot change. */
+/**
+ * Returns {kind, name, table, text}. A function also has `shape`, the part that CREATE OR REPLACE cannot
+ * change.
+ */
 function objectOf(text) {
   const made = /^create function (pgkeeper\.\w+)\(([\s\S]*?)\)\s([\s\S]*?)\s*language /.exec(text);
   if (made !== null) {
@@ -60,16 +65,16 @@ function objectOf(text) {
     const [, name = text, table = null] = found;
     return { kind, name: table === null ? name : `${name} on ${table}`, table, text };
   }
-  throw new Error(`a statement that the generator does not know: ${text.slice(0, 100)}`);
+  throw new Error(`unsupported statement; add its kind to scripts/sql-objects.mjs: ${text.slice(0, 100)}`);
 }
 
-/** Objects of a script in the order in which they are made, by kind and name. */
+/** The objects of a script in the order of their creation, keyed by kind and name. */
 export function objectsOf(script) {
   const objects = new Map();
   for (const text of statementsOf(script)) {
     const object = objectOf(text);
     const key = `${object.kind} ${object.name}`;
-    if (objects.has(key)) throw new Error(`made twice: ${key}`);
+    if (objects.has(key)) throw new Error(`the script creates this object twice: ${key}`);
     objects.set(key, object);
   }
   return objects;

@@ -1,6 +1,8 @@
-// `npm test [-- PATTERN]`: installs what is missing, checks style and types, then runs every test: the quick ones two at a time, those
-// with single servers and patient clusters three at a time, clusters whose times would suffer from neighbours one after the other. On the
-// system's PostgreSQL, and what depends on the version on the oldest and the newest from conda-forge too. The simulation runs meanwhile.
+// `npm test [-- PATTERN]`: installs what is missing, checks style and types, and runs the tests.
+//
+// Unit tests run two at a time. Tests with single servers or with tolerant clusters run three at a time, and
+// timing-sensitive clusters run alone. They use the system's PostgreSQL. Tests that depend on the version
+// also run on the oldest and the newest one, from conda-forge. The simulation runs in the background.
 import { spawnSync } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -20,10 +22,10 @@ import {
 } from './setup.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
-  PATTERN     the test files whose path contains it (default: all, and style)
+  PATTERN     run only the test files whose path contains it (default: all)
   --quick     no real servers, and few seeds in the simulation (about 3 minutes)
   --all       every test, also the longest, on every version of PostgreSQL
-  --bin DIR   every file on PostgreSQL's programs in DIR alone`;
+  --bin DIR   every test, only with the PostgreSQL programs in DIR`;
 const { values, positionals } = readArguments({
   usage,
   options: { quick: { type: 'boolean' }, all: { type: 'boolean' }, bin: { type: 'string' } },
@@ -32,7 +34,7 @@ const { values, positionals } = readArguments({
 const { quick = false, all = false } = values;
 const [pattern = ''] = positionals;
 const given = values.bin === undefined ? null : resolve(values.bin);
-/** What differs from one major version to the next: SQL, views and functions, votes, and one failover. */
+/** Tests that depend on the major version: SQL, views and functions, votes, and one failover. */
 const dependsOnVersion =
   /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|poll|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
 /** The folders of test/integration. `pace` stretches T, because clusters side by side slow each other down. */
@@ -43,20 +45,23 @@ const groups = [
 ];
 /** Larger files tend to take longer, and a round ends soonest if they start first. */
 const largestFirst = (a, b) => statSync(b).size - statSync(a).size;
-/** Long, and seldom touched by a change, or cut as the faults below do it: with --all, or asked for. */
+/**
+ * These run only with --all, --bin or a pattern. They are long, and seldom affected by a change or covered by
+ * the fault suite.
+ */
 const isRare = /(long-history|tablespaces|partitions)\.test\.js$/;
-/** Copies data by other means where pg_rewind and pg_basebackup are missing. */
+/** Tests that also run without pg_rewind and pg_basebackup, where data is copied by other means. */
 const isCopying = all ? /(copy-source|clone|rejoin|switchover)\.test\.js$/ : /copy-source\.test\.js$/;
-/** Of a file. */
+/** The options of a round on real servers. The timeout applies to each file. */
 const onServers = { timeoutMs: 10 * minute, secondTry: true };
-/** Some tests leave out their longest steps, and the second of two modes. */
+/** In the usual run, some tests skip their longest steps and the second of two modes. */
 const isUsual = !all && given === null && pattern === '';
 const part = isUsual ? 'usual' : '';
 /** With --quick, the simulation runs few seeds, unless --all or a pattern asks for the full depth. */
 const simulationPart = quick && !all && pattern === '' ? 'quick' : part;
 
-/** The first of them is tested with everything. */
-async function foundServers() {
+/** Finds the usable PostgreSQL installations. The first one runs all tests. */
+async function findServers() {
   const system = await systemServer();
   const found = [["the system's PostgreSQL", system?.binDirectory ?? null]];
   for (const major of all ? [18, 17, 16, 14] : [18, 14])
@@ -66,9 +71,7 @@ async function foundServers() {
   for (const reason of new Set(reasons)) if (reason !== null) console.log(`\n!! ${reason}`);
   const usable = there.filter((_, i) => reasons[i] === null);
   if (usable.length === 0) {
-    console.log(
-      "\n!! No PostgreSQL to test with: install the system's (Debian: apt-get install postgresql).",
-    );
+    console.log('\n!! No PostgreSQL found to test with. Install it (on Debian: apt-get install postgresql).');
     total.failed += 1;
   }
   return usable;
@@ -86,12 +89,12 @@ if (pattern === '') {
 compile();
 build();
 
-await round('core, settings, command line', filesIn('unit', pattern), {
+await round('unit tests', filesIn('unit', pattern), {
   concurrency: 2,
   timeoutMs: 5 * minute,
 });
 const simulation = [
-  'a whole cluster in virtual time',
+  'simulation',
   filesIn('simulation', pattern),
   { concurrency: 2, environment: { PGKEEPER_TEST_PART: simulationPart }, timeoutMs: 40 * minute },
 ];
@@ -100,7 +103,7 @@ else {
   const paceOf = measurePace();
   const simulationEnds = roundAside(...simulation);
   keepServersInMemory();
-  const servers = given === null ? await foundServers() : [[given, given]];
+  const servers = given === null ? await findServers() : [[given, given]];
   for (const [i, [title, folder]] of servers.entries()) {
     const isChosen = (file) => !isUsual || (!isRare.test(file) && (i === 0 || dependsOnVersion.test(file)));
     for (const group of groups) {
@@ -127,7 +130,7 @@ else {
         ...onServers,
       },
     );
-    await round('faults on real hosts, a part (all of them: npm run faults)', filesIn('faults', pattern), {
+    await round('some faults on real hosts (npm run faults runs all)', filesIn('faults', pattern), {
       concurrency: 1,
       environment: { PGKEEPER_TEST_BIN: first[1], PGKEEPER_FAULTS: 'quick', ...paceOf(1) },
       ...onServers,
@@ -136,7 +139,7 @@ else {
   await simulationEnds();
 }
 if (styleFailed) {
-  console.log('\n!! biome found something, see the beginning of this output');
+  console.log('\n!! biome reported problems; see the beginning of this output');
   total.failed += 1;
 }
 finish();

@@ -1,11 +1,13 @@
-// The statements that turn the objects of one version into those of another, in either direction: new tables first, then functions,
-// triggers and views made or replaced, then what is no more dropped. A workers' role may use what is new as it may use what is old.
-// A table that changes its columns needs statements written by hand; cluster_state is never touched, because a standby reads it while
-// it decides, and a lock on it would reach the standbys.
+// Generates the statements that turn the objects of one version into those of another, in either direction.
+// New tables come first. Then functions, triggers and views are created or replaced, and obsolete objects are
+// dropped. A worker's role gets the same privileges on new objects as on old ones.
+//
+// A table whose columns change needs hand-written statements. cluster_state is never touched, because a lock
+// on it would reach the standbys, which read it during an election.
 import { objectsOf } from './sql-objects.mjs';
 
-/** Whoever has rights on the second gets the same on a new object of that kind. */
-const alike = {
+/** For each kind, the existing object whose privileges a new object of that kind gets. */
+const privilegesLike = {
   table: 'pgkeeper.node_state',
   'table of one row': 'pgkeeper.cluster_state',
   view: 'pgkeeper.status',
@@ -13,9 +15,9 @@ const alike = {
   function: 'pgkeeper.next_version(bigint)',
 };
 
-const never = 'pgkeeper.cluster_state';
+const untouchable = 'pgkeeper.cluster_state';
 
-/** `byHand`: statements for tables that change, after the new tables are made; null = there are none. */
+/** `byHand` has the statements for changed tables, or is null. They run after the new tables are created. */
 export function upgradeSteps(oldScript, newScript, byHand) {
   const [before, after] = [objectsOf(oldScript), objectsOf(newScript)];
   const gone = [...before].filter(([key]) => !after.has(key)).map(([, object]) => object);
@@ -23,7 +25,7 @@ export function upgradeSteps(oldScript, newScript, byHand) {
   const changed = [...after]
     .filter(([key, { text }]) => before.has(key) && before.get(key).text !== text)
     .map(([key, object]) => ({ ...object, was: before.get(key) }));
-  refuseWhatNeedsHands([...gone, ...fresh, ...changed], changed, byHand);
+  refuseUnsupported([...gone, ...fresh, ...changed], changed, byHand);
   const of = (objects, ...kinds) => objects.filter(({ kind }) => kinds.includes(kind));
   const made = new Set([...fresh, ...changed].map(({ kind, name }) => `${kind} ${name}`));
   const inOrder = [...after.values()].filter(({ kind, name }) => made.has(`${kind} ${name}`));
@@ -34,20 +36,20 @@ export function upgradeSteps(oldScript, newScript, byHand) {
   return [
     ...of(fresh, 'table', 'index', 'row').map(({ text }) => text),
     ...(byHand === null ? [] : [byHand.trim()]),
-    ...reshaped.map(dropping),
+    ...reshaped.map(dropStatement),
     ...replaced.map(({ text }) => text.replace(/^create (function|trigger|view) /, 'create or replace $1 ')),
     ...of(gone, 'trigger', 'view', 'function', 'index', 'table')
       .toReversed()
       .filter(({ kind, table }) => kind !== 'index' || !gone.some(({ name }) => name === table))
       .sort((a, b) => dropOrder.indexOf(a.kind) - dropOrder.indexOf(b.kind))
-      .map(dropping),
+      .map(dropStatement),
     ...inOrder.filter(({ kind }) => kind === 'comment').map(({ text }) => text),
     ...newlyMade.map(({ name }) => `revoke all on function ${name} from public;`),
-    sameRights(tables, of(fresh, 'view'), newlyMade),
+    copyPrivileges(tables, of(fresh, 'view'), newlyMade),
   ].filter((step) => step !== '');
 }
 
-/** What only the extension's script needs. */
+/** The new pg_extension_config_dump calls. Only the extension's script needs them. */
 export function newlyDumped(oldScript, newScript) {
   const before = objectsOf(oldScript);
   return [...objectsOf(newScript)]
@@ -57,20 +59,22 @@ export function newlyDumped(oldScript, newScript) {
 
 const dropOrder = ['view', 'trigger', 'index', 'function', 'table'];
 
-function dropping({ kind, name }) {
+function dropStatement({ kind, name }) {
   return kind === 'index' ? `drop index pgkeeper.${name.split(' ')[0]};` : `drop ${kind} ${name};`;
 }
 
-function refuseWhatNeedsHands(all, changed, byHand) {
+function refuseUnsupported(all, changed, byHand) {
   for (const { kind, name, table } of all) {
-    const touches = table === never || (name === never && kind !== 'comment');
-    if (touches) throw new Error(`${kind} ${name}: an upgrade never touches ${never}`);
+    const touches = table === untouchable || (name === untouchable && kind !== 'comment');
+    if (touches) throw new Error(`${kind} ${name}: an upgrade must not touch ${untouchable}`);
     if (['schema', 'right'].includes(kind)) throw new Error(`${kind} ${name} cannot be upgraded`);
   }
   if (byHand !== null) return;
-  const needy = changed.filter(({ kind }) => ['table', 'index', 'row'].includes(kind));
-  if (needy.length > 0)
-    throw new Error(`write by hand what becomes of: ${needy.map(({ kind, name }) => `${kind} ${name}`)}`);
+  const manual = changed.filter(({ kind }) => ['table', 'index', 'row'].includes(kind));
+  if (manual.length > 0)
+    throw new Error(
+      `these objects need hand-written upgrade statements: ${manual.map(({ kind, name }) => `${kind} ${name}`)}`,
+    );
 }
 
 function sequencesOf({ name, text }) {
@@ -78,16 +82,16 @@ function sequencesOf({ name, text }) {
   return columns.map(([, column]) => `${name}_${column}_seq`);
 }
 
-function sameRights(tables, views, functions) {
+function copyPrivileges(tables, views, functions) {
   const rows = [
     ...tables.map(({ name, text }) => [
       'table',
       name,
-      /^ +only_row /m.test(text) ? alike['table of one row'] : alike.table,
+      /^ +only_row /m.test(text) ? privilegesLike['table of one row'] : privilegesLike.table,
     ]),
-    ...tables.flatMap(sequencesOf).map((name) => ['sequence', name, alike.sequence]),
-    ...views.map(({ name }) => ['table', name, alike.view]),
-    ...functions.map(({ name }) => ['function', name, alike.function]),
+    ...tables.flatMap(sequencesOf).map((name) => ['sequence', name, privilegesLike.sequence]),
+    ...views.map(({ name }) => ['table', name, privilegesLike.view]),
+    ...functions.map(({ name }) => ['function', name, privilegesLike.function]),
   ];
   if (rows.length === 0) return '';
   return `-- Roles that may use an old object of the kind may use the new one.

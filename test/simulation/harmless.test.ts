@@ -1,4 +1,4 @@
-/** What a cluster must bear, it bears: no other master, no new epoch, and all is as before (L2). */
+/** A cluster survives tolerable faults without a new master or a new epoch, and recovers fully (L2). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
@@ -11,20 +11,20 @@ import { perform } from './scenarios/scenario.js';
 
 const seeds = quick ? 40 : 200;
 
-test('faults below the tolerance, one at a time, change no master', () => {
-  const wrong: string[] = [];
+test('tolerable faults, one at a time, cause no failover', () => {
+  const failures: string[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
     const { violation, faults } = runHarmless(seed, Worker);
     const last = faults.at(-1);
     if (violation !== null)
-      wrong.push(
+      failures.push(
         `seed ${seed}: ${violation.rule}: ${violation.what}; ${last === undefined ? '' : describeFault(last)}`,
       );
   }
-  assert.deepEqual(wrong, []);
+  assert.deepEqual(failures, []);
 });
 
-test('a cluster with a T of one keepalive_time to which nothing happens keeps its master', () => {
+test('a cluster without faults keeps its master when keepalive_count is 1', () => {
   for (const names of ['', 'ANY 1 (n1, n2, n3)']) {
     const settings = { keepaliveTimeMs: 2000, keepaliveCount: 1, leaseTtlMs: 1333 };
     const quiet = { name: 'quiet', why: '', setting: { nodes: 3, names, settings }, play: () => undefined };
@@ -32,7 +32,7 @@ test('a cluster with a T of one keepalive_time to which nothing happens keeps it
   }
 });
 
-test('a master that is ended for too little is noticed', async () => {
+test('L2 is reported when a worker gives up on its master server too early', async () => {
   const { workerClass, remove } = await mutatedCore(
     one(
       'core/roles/master.js',

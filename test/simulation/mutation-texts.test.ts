@@ -1,11 +1,14 @@
-/** Mutations match the compiled core by text. This finds at once the ones that an edit of the core has left behind. */
+/**
+ * Mutations match the compiled core by text. This test quickly finds those that an edit of the core has
+ * broken.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { mutations, replacementsOf } from './mutations/mutations.js';
 import { plays } from './scenarios/plays.js';
 
-test('the text of every mutation stands exactly once in its file', () => {
+test('the text of every mutation occurs exactly once in its file', () => {
   const ofScenarios = Object.values(plays).flatMap((group) =>
     group.flatMap(({ without }) => without?.replacements ?? []),
   );

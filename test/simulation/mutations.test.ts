@@ -1,4 +1,6 @@
-/** Every deliberate mistake is noticed: a checker that lets one pass, or a model that never provokes it, is worth nothing. */
+/**
+ * Every mutation must be detected. This shows that the model provokes each failure and a checker reports it.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
@@ -10,13 +12,16 @@ import { run } from './runs/run.js';
 import { playNamed } from './scenarios/plays.js';
 import { verdictOf } from './scenarios/scenario.js';
 
-/** Tried when no known seed shows it any more, because the model has changed; then record the one that is found. */
-const searched = 150;
+/**
+ * How many seeds to search when a change of the model has made the known ones miss. Record the one that is
+ * found.
+ */
+const searchedSeeds = 150;
 
-/** Small delays may save a core without its rule, but not every time. */
-const performances = 40;
+/** How many seeds a scenario gets. Lucky timing may save a mutated core, but not every time. */
+const scenarioSeeds = 40;
 
-test('testing.md names every mutation at the invariant it shows to be needed, and no other', () => {
+test('the invariant table of testing.md lists exactly the mutations that exist', () => {
   const spec = readFileSync(new URL('../../../docs/internals/testing.md', import.meta.url), 'utf8');
   const table = spec.split('<!-- tests -->')[1]?.split('<!-- /tests -->')[0] ?? '';
   const cells = [...table.matchAll(/^\| (?:I\d+|\([a-z]\)) \|[^|]*\|([^|]*)\|/gm)].map(
@@ -26,13 +31,13 @@ test('testing.md names every mutation at the invariant it shows to be needed, an
   assert.deepEqual([...new Set(named)].sort(), mutations.map(({ name }) => name).sort());
 });
 
-/** What the checkers said, up to the first report that the mistake explains. */
+/** The checker that fired in each run, up to the first one that the mutation expects. */
 type Seen = readonly string[];
 
-function play({ play = '', caughtBy, inModel }: Mutation, workerClass: WorkerClass): Seen {
+function runScenario({ play = '', caughtBy, inModel }: Mutation, workerClass: WorkerClass): Seen {
   const seen: string[] = [];
   const scenario = playNamed(play);
-  while (seen.length < performances && !caughtBy.includes(seen.at(-1) ?? ''))
+  while (seen.length < scenarioSeeds && !caughtBy.includes(seen.at(-1) ?? ''))
     seen.push(verdictOf(scenario, seen.length + 1, workerClass, inModel)?.rule ?? 'nothing');
   return seen;
 }
@@ -40,23 +45,26 @@ function play({ play = '', caughtBy, inModel }: Mutation, workerClass: WorkerCla
 function search(mutation: Mutation, workerClass: WorkerClass, context: TestContext): Seen {
   const { seeds = [], caughtBy } = mutation;
   const seen: string[] = [];
-  for (const seed of [...seeds, ...Array.from({ length: searched }, (_, i) => i + 1)]) {
+  for (const seed of [...seeds, ...Array.from({ length: searchedSeeds }, (_, i) => i + 1)]) {
     const { violations } = run({ ...optionsFor(mutation, seed), workerClass, stopAtFirst: true });
     const rule = violations[0]?.rule ?? 'nothing';
     seen.push(rule);
     if (!caughtBy.includes(rule)) continue;
-    if (!seeds.includes(seed)) context.diagnostic(`no known seed shows it; seed ${seed} does`);
+    if (!seeds.includes(seed))
+      context.diagnostic(`no recorded seed exposes this mutation; add seed ${seed} to its seeds`);
     break;
   }
   return seen;
 }
 
 for (const mutation of mutations) {
-  test(`noticed: ${mutation.name}`, async (context) => {
+  test(`mutation is detected: ${mutation.name}`, async (context) => {
     const { workerClass, remove } = await mutatedCore(replacementsOf(mutation));
     try {
       const seen =
-        mutation.play === undefined ? search(mutation, workerClass, context) : play(mutation, workerClass);
+        mutation.play === undefined
+          ? search(mutation, workerClass, context)
+          : runScenario(mutation, workerClass);
       assert.ok(
         mutation.caughtBy.includes(seen.at(-1) ?? ''),
         `expected one of ${mutation.caughtBy.join(', ')}, saw ${[...new Set(seen)].join(', ')}`,

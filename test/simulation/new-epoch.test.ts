@@ -1,4 +1,4 @@
-/** The first act of an epoch when standbys that it needs are not there. */
+/** The start of an epoch when some of the synchronous standbys are missing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
@@ -6,7 +6,7 @@ import { defaultSettings } from '../support/core-state.js';
 import { boot } from './faults/process-faults.js';
 import { Cluster } from './model/cluster.js';
 
-test('a master that comes back with one of its two synchronous standbys goes on with less', () => {
+test('a master that restarts with only one of its two synchronous standbys lowers k to 1', () => {
   const topology = {
     nodes: 3,
     witnesses: 0,
@@ -27,5 +27,5 @@ test('a master that comes back with one of its two synchronous standbys goes on 
   assert.deepEqual(watcher.violations, []);
   assert.equal(hosts[0]?.server.writable, true);
   assert.equal(cluster.row?.syncNeeded, 1);
-  assert.ok(watcher.lastAcknowledged > 140_000, 'takes writes without the third node');
+  assert.ok(watcher.lastAcknowledged > 140_000, 'the master accepts writes without the third node');
 });

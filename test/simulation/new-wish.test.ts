@@ -1,11 +1,11 @@
-/** A wish for synchronous replication that is in the files and not yet in the registry when the master dies. */
+/** The master dies when sync is configured in the files, but not yet recorded in the registry. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
 import { defaultSettings } from '../support/core-state.js';
 import { Cluster } from './model/cluster.js';
 
-test('a promotion under a new wish lets no commit go by nodes outside the set of its row', () => {
+test('after a promotion with newly configured sync, no node outside R releases a commit', () => {
   const wish = 'ANY 1 (n1, n2, n3)';
   const topology = {
     nodes: 3,
@@ -33,6 +33,10 @@ test('a promotion under a new wish lets no commit go by nodes outside the set of
   first.server.crash('test');
   world.runUntil(110_000);
   assert.deepEqual(watcher.violations, []);
-  assert.equal(names, 'pgkeeper_hold', 'until the row stands and the names are those of its set');
+  assert.equal(
+    names,
+    'pgkeeper_hold',
+    'commits are held until the cluster state is established and the setting matches R',
+  );
   assert.equal(cluster.row?.syncNeeded, 1);
 });

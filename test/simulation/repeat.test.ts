@@ -1,4 +1,4 @@
-/** A seed is a run: the same one again, whatever ran before it, and a smaller one that shows the same. */
+/** A seed always gives the same run, whatever ran before it. A failing run can be shrunk. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
@@ -20,12 +20,12 @@ function digest(seed: number): string {
 test('the same seed gives the same run, event by event', () => {
   const seeds = quick ? [11, 12, 13] : [11, 12, 13, 14, 15, 16];
   const first = seeds.map(digest);
-  assert.equal(new Set(first).size, seeds.length, 'other seeds give other runs');
-  // In another order, so that nothing one run leaves behind can be what makes them equal.
+  assert.equal(new Set(first).size, seeds.length, 'different seeds give different runs');
+  // Reverse the order, so that state left behind by one run cannot be what makes the digests equal.
   assert.deepEqual([...seeds].reverse().map(digest).reverse(), first);
 });
 
-test('the smallest set that still fails is found', () => {
+test('shrinking finds the smallest set that still fails', () => {
   const fails = (kept: readonly number[]) => kept.includes(3) && kept.includes(12);
   assert.deepEqual(smallest([...Array(20).keys()], fails), [3, 12]);
   assert.deepEqual(
@@ -40,11 +40,11 @@ test('a run that breaks a rule is shrunk to one that breaks the same rule with f
   try {
     for (const seed of [...(mutation.seeds ?? []), ...Array.from({ length: 60 }, (_, i) => i + 1)]) {
       const options = { ...optionsFor(mutation, seed), workerClass: mutated.workerClass };
-      const whole = run({ ...options, stopAtFirst: true });
-      const rule = whole.violations[0]?.rule;
+      const original = run({ ...options, stopAtFirst: true });
+      const rule = original.violations[0]?.rule;
       if (rule === undefined) continue;
       const smaller = shrink(options, rule);
-      assert.ok(smaller.only.length < whole.faults.length);
+      assert.ok(smaller.only.length < original.faults.length);
       const { violations } = run({ ...options, ...smaller, stopAtFirst: true });
       assert.ok(violations.some((found) => found.rule === rule));
       return;

@@ -1,4 +1,6 @@
-/** Clusters under storms: nothing is lost and nobody acknowledges beside another, and storms get far enough to show where that is not so. */
+/**
+ * Storms lose no commit and cause no second master. They are also harsh enough to expose a core that would.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
@@ -9,23 +11,23 @@ import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
 import { run } from './runs/run.js';
 
-const verdictOf = (seed: number, workerClass: WorkerClass) =>
+const firstViolation = (seed: number, workerClass: WorkerClass) =>
   run({ ...underStorms(seed), workerClass, stopAtFirst: true }).violations[0];
 
 const seeds = Array.from({ length: 80 }, (_, i) => i + 1);
 
 test('storms end without a violation', () => {
   for (const seed of quick ? seeds.slice(0, 15) : seeds)
-    assert.equal(verdictOf(seed, Worker), undefined, `npm run soak -- --storms --seed ${seed}`);
+    assert.equal(firstViolation(seed, Worker), undefined, `npm run soak -- --storms --seed ${seed}`);
 });
 
-test('storms notice an election that does not mind the rows of witnesses or the logs of nodes', async () => {
+test('storms expose an election that ignores the cluster states of witnesses and the WAL of nodes', async () => {
   const { workerClass, remove } = await mutatedCore([
     ...one('core/election/freeze.js', 'return best?.link ?? null;', 'return null;'),
     ...one('core/lease/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
   ]);
   try {
-    assert.ok(seeds.some((seed) => /^S[123]$/.test(verdictOf(seed, workerClass)?.rule ?? '')));
+    assert.ok(seeds.some((seed) => /^S[123]$/.test(firstViolation(seed, workerClass)?.rule ?? '')));
   } finally {
     remove();
   }

@@ -1,10 +1,14 @@
 /**
- * What must hold, whatever happens. Checkers see everything at once, as no worker can. They judge effects on servers
- * (what was acknowledged, what is on which disk), never what the core believes.
+ * The safety checkers. Unlike a worker, they see all servers at once. They check what was acknowledged and
+ * what is on each disk, never what the core believes.
  *
- *   S1 no two servers acknowledge writes in overlapping time      S4 C subset of R, k_r <= k_c, and every acknowledged commit on k_r of R
- *   S2 no acknowledged commit missing while sync is on            S5 histories never merge silently
- *   S3 established registry changes stay                          (L1, and L2 at the end: run.ts)
+ * S1: No two servers acknowledge commits in overlapping time.
+ * S2: No acknowledged commit is missing while sync is on.
+ * S3: An established cluster state is never lost.
+ * S4: The server enforces at least the stored R and k, and every acknowledged commit is on k members of R.
+ * S5: Histories never merge.
+ *
+ * runs/run.ts checks L1, and L2 at the end of a run.
  */
 
 import { isSameName } from '../../../src/core/formats/standby-names.js';
@@ -23,40 +27,40 @@ export interface Violation {
   readonly what: string;
 }
 
-interface Reign {
+interface AcknowledgingSpan {
   readonly server: Server;
   readonly branch: Branch;
   firstAt: number;
   lastAt: number;
   count: number;
-  /** All of it under a stated limit: whoever acknowledges next is not to blame for it. */
+  /** A documented limit excuses the whole span, so an overlap with another server is no violation. */
   excused: boolean;
 }
 
 export class Checkers implements ServerWatcher {
   readonly violations: Violation[] = [];
-  /** Ends the run with the first violation. */
+  /** Stops the run at the first violation. */
   stopAtFirst = false;
-  /** Nothing is wrong but what a cluster must bear: the master stays (L2). */
+  /** Only faults that the cluster must survive occur, so any promotion violates L2. */
   steady = false;
-  readonly reigns: Reign[] = [];
-  /** Losses the user's wish (sync off) allows, and overlaps stated as limits. */
+  readonly reigns: AcknowledgingSpan[] = [];
+  /** Counts the losses that sync off permits, and the overlaps that a documented limit excuses. */
   allowedLosses = 0;
   allowedOverlaps = 0;
   promotions = 0;
-  /** Newest row known to be on a majority. */
+  /** The newest cluster state that is known to be on a majority. */
   established: RowRecord | null = null;
-  /** When the first row of its epoch was. */
+  /** When the first cluster state of the current epoch was established. */
   #establishedSince = 0;
-  /** When the first row that wishes sync was, after one that did not. */
+  /** When the cluster state that last switched sync on was established. */
   #syncSince = Number.NEGATIVE_INFINITY;
   lastAcknowledged = Number.NEGATIVE_INFINITY;
   acknowledgements = 0;
-  /** Longest time without an acknowledgement. */
+  /** The longest time without an acknowledgement. */
   longestGap = 0;
   readonly #world: World;
   readonly #excuses: Excuses;
-  /** Promotions, and claims that wrote their row. */
+  /** Promotions, and claims that have written their cluster state. */
   readonly #elected: { readonly epoch: number; readonly branch: Branch }[] = [];
   readonly #acked = new Set<Branch>();
   readonly #recordOf = new WeakMap<Registry, RowRecord>();
@@ -74,7 +78,7 @@ export class Checkers implements ServerWatcher {
     if (this.violations.length < 20) this.violations.push({ rule, at: this.#world.now, what });
   }
 
-  // ---- rows on disks ----
+  // ---- cluster states on disk ----
 
   flushed(server: Server): void {
     if (server.kind !== 'node') return;
@@ -85,13 +89,13 @@ export class Checkers implements ServerWatcher {
         if (record === undefined || record.lsn > limit) continue;
         if (record.flushedBy.has(server.name)) return;
         record.flushedBy.add(server.name);
-        this.#judgeEstablished(record);
+        this.#checkEstablished(record);
       }
       limit = Math.min(limit, at.forkLsn);
     }
   }
 
-  #judgeEstablished(record: RowRecord): void {
+  #checkEstablished(record: RowRecord): void {
     if (record.established) return;
     const { voters } = record.row;
     const have = voters.filter((voter) => record.flushedBy.has(voter.name)).length;
@@ -101,26 +105,33 @@ export class Checkers implements ServerWatcher {
     const newest = this.established;
     if (newest === null || compareRegistry(record.row, newest.row) > 0) {
       if (newest !== null && !this.#includes(record.branch, record.lsn, newest))
-        this.#rule(
+        this.#violateUnlessExempt(
           'S3',
-          `row ${rowName(record.row)} was established without ${rowName(newest.row)} in its history`,
+          `cluster state ${rowName(record.row)} was established without ${rowName(newest.row)} in its history`,
         );
       if (newest !== null && record.row.epoch > newest.row.epoch) {
         const basis = rowAt(record.branch, record.lsn - 1)?.row;
-        const wished = newest.row.syncWished > 0 && (basis?.syncWished ?? 0) > 0;
-        // Degraded, the claiming server may not hold its commits yet: what it acknowledged after its row follows it.
+        const isSyncOn = newest.row.syncWished > 0 && (basis?.syncWished ?? 0) > 0;
+        // In a degraded cluster, a claiming server may not hold commits yet. Its history therefore includes
+        // what it acknowledged after it wrote the cluster state.
         const end = Math.max(record.lsn, record.branch.acked);
-        this.#noCommitMissing(record.branch, end, wished, `in epoch ${record.row.epoch}`);
+        this.#noCommitMissing(record.branch, end, isSyncOn, `in epoch ${record.row.epoch}`);
       }
       if (record.row.epoch !== newest?.row.epoch) this.#establishedSince = this.#world.now;
       if ((newest?.row.syncWished ?? 0) === 0 && record.row.syncWished > 0) this.#syncSince = this.#world.now;
       this.established = record;
     } else if (!this.#includes(newest.branch, newest.lsn, record)) {
-      this.#rule('S3', `row ${rowName(record.row)} was established beside ${rowName(newest.row)}`);
+      this.#violateUnlessExempt(
+        'S3',
+        `cluster state ${rowName(record.row)} was established outside the history of ${rowName(newest.row)}`,
+      );
     }
   }
 
-  /** By a candidate or a claim, after a later election had passed it by: no master ever went by that row. */
+  /**
+   * Whether a candidate or a claim spread this cluster state after a later election had bypassed it. No
+   * master ever acted on such a cluster state.
+   */
   #isSpreadTooLate(record: RowRecord): boolean {
     const writer = this.#serverNamed(record.branch.writer);
     if (writer?.writable === true && namesOf(writer.configuration) !== holdNames) return false;
@@ -128,18 +139,21 @@ export class Checkers implements ServerWatcher {
     return later.some(({ branch }) => !this.#includes(branch, branch.tip, record));
   }
 
-  /** A witness has the row alone, without the WAL before it. It stands for the rows of that epoch which it was made from. */
+  /**
+   * A witness stores a cluster state without the WAL before it. It counts for the earlier versions of that
+   * epoch too.
+   */
   kept(server: Server, row: Registry): void {
     const record = this.#recordOf.get(row);
     if (record === undefined) return;
     for (const each of record.branch.rows) {
       if (each.row.epoch !== row.epoch || each.lsn > record.lsn) continue;
       each.flushedBy.add(server.name);
-      this.#judgeEstablished(each);
+      this.#checkEstablished(each);
     }
   }
 
-  /** In that history, or taken over into it from a witness. */
+  /** Whether this history contains the record, directly or through a cluster state adopted from a witness. */
   #includes(branch: Branch, end: number, wanted: RowRecord): boolean {
     if (holds(branch, end, wanted.branch, wanted.lsn)) return true;
     let limit = end;
@@ -160,7 +174,7 @@ export class Checkers implements ServerWatcher {
       this.#recordOf.set(record.row, record);
       this.#elected.push({ epoch: record.row.epoch, branch: server.branch });
     }
-    this.#holdsMembers(server, server.branch.acked, 'when a row was written');
+    this.#checkMembers(server, server.branch.acked, 'when a cluster state was written');
   }
 
   // ---- acknowledgements ----
@@ -186,40 +200,40 @@ export class Checkers implements ServerWatcher {
       last.lastAt = now;
       last.excused &&= this.#excuses.asyncPause(server);
       last.count += 1;
-    } else if (!this.#newReign(server, branch, lsn)) return;
-    // Sync was switched on while its checkpointer was busy (docs/internals/gaps.md).
+    } else if (!this.#beginSpan(server, branch, lsn)) return;
+    // Sync was switched on while this server's checkpointer was busy (docs/internals/gaps.md).
     if (server.promotedUnheld && server.checkpointerBusySince < this.#syncSince) {
       this.allowedLosses += 1;
       return;
     }
     branch.acked = Math.max(branch.acked, lsn);
     this.#acked.add(branch);
-    this.#settingHolds(server, by);
-    this.#holdsMembers(server, lsn, 'when it was acknowledged');
+    this.#checkSetting(server, by);
+    this.#checkMembers(server, lsn, 'when it was acknowledged');
   }
 
-  /** False when what was acknowledged counts for nothing: a stated limit explains it. */
-  #newReign(server: Server, branch: Branch, lsn: number): boolean {
+  /** Handles an acknowledgement on another branch. Returns false if a documented limit excuses it. */
+  #beginSpan(server: Server, branch: Branch, lsn: number): boolean {
     const { now } = this.#world;
-    const earlier = this.reigns.find((reign) => reign.branch === branch);
-    const present = this.reigns.at(-1);
-    // An answer that was on its way, maybe the first of its server, which was frozen before: the commit is in the history that the
-    // present reign began with, or the next one will begin with; nothing is acknowledged beside it.
-    const later = [present?.branch, this.established?.branch].filter((one) => one !== branch);
+    const earlier = this.reigns.find((span) => span.branch === branch);
+    const current = this.reigns.at(-1);
+    // A late answer, possibly the first of a server that hung, is no overlap if the current span or the next
+    // one begins with a history that contains the commit.
+    const later = [current?.branch, this.established?.branch].filter((one) => one !== branch);
     if (later.some((one) => one && holds(one, Number.POSITIVE_INFINITY, branch, lsn))) return true;
-    if (earlier !== undefined && !this.#isMasterAgain(server, present)) {
+    if (earlier !== undefined && !this.#isMasterAgain(server, current)) {
       if (this.#excuses.asyncPause(server)) {
         this.allowedOverlaps += 1;
         return false;
       }
-      if (present?.excused === true) {
+      if (current?.excused === true) {
         this.allowedOverlaps += 1;
         this.reigns.pop();
         return true;
       }
-      this.#rule(
+      this.#violateUnlessExempt(
         'S1',
-        `${server.name} (${branch}) acknowledged ${lsn} after ${present?.server.name} (${present?.branch}) had begun to at ${present?.firstAt.toFixed(0)}`,
+        `${server.name} (${branch}) acknowledged commit ${lsn} after ${current?.server.name} (${current?.branch}) had begun to acknowledge at ${current?.firstAt.toFixed(0)}`,
       );
       return true;
     }
@@ -229,46 +243,58 @@ export class Checkers implements ServerWatcher {
     return true;
   }
 
-  /** It kept its history, but got a new epoch when the present reign had acknowledged its last. */
-  #isMasterAgain(server: Server, present: Reign | undefined): boolean {
+  /**
+   * Whether the server kept its history and got a new epoch after the current span's last acknowledgement.
+   */
+  #isMasterAgain(server: Server, current: AcknowledgingSpan | undefined): boolean {
     const row = this.established?.row;
-    return row?.master === server.name && present !== undefined && present.lastAt < this.#establishedSince;
+    return row?.master === server.name && current !== undefined && current.lastAt < this.#establishedSince;
   }
 
-  /** A switchover loses nothing, whatever the wish: the votes are given to a node that has every acknowledged commit. */
+  /** A switchover loses nothing, even with sync off: the target must have every acknowledged commit. */
   handedOver(from: Server, to: Server | undefined): void {
     const { branch } = from;
     if (to === undefined || holds(to.branch, to.end, branch, branch.acked)) return;
-    this.#rule('S2', `${from.name} hands over to ${to.name}, which has not its commit ${branch.acked}`);
+    this.#violateUnlessExempt(
+      'S2',
+      `${from.name} hands over to ${to.name}, which lacks its commit ${branch.acked}`,
+    );
   }
 
   promoted(server: Server): void {
     this.promotions += 1;
     this.#elected.push({ epoch: ballotOf(server.configuration.primaryConninfo), branch: server.branch });
-    if (this.steady) this.#rule('L2', `${server.name} was promoted without a cause`);
+    if (this.steady)
+      this.#violateUnlessExempt('L2', `${server.name} was promoted although the master had not failed`);
   }
 
-  /** S2 and S3 for one server that acts as master. */
+  /** Checks S2 and S3 for a server that acts as master. */
   #nothingMissing(server: Server, when: string): void {
     const basis = rowAt(server.branch, server.end)?.row ?? null;
-    const wished = (this.established?.row.syncWished ?? 0) > 0 && (basis?.syncWished ?? 0) > 0;
-    this.#noCommitMissing(server.branch, server.end, wished, `on ${server.name} ${when}`);
+    const isSyncOn = (this.established?.row.syncWished ?? 0) > 0 && (basis?.syncWished ?? 0) > 0;
+    this.#noCommitMissing(server.branch, server.end, isSyncOn, `on ${server.name} ${when}`);
     const row = this.established;
     if (row !== null && !this.#includes(server.branch, server.end, row))
-      this.#rule('S3', `established row ${rowName(row.row)} is missing on ${server.name} ${when}`);
+      this.#violateUnlessExempt(
+        'S3',
+        `established cluster state ${rowName(row.row)} is missing on ${server.name} ${when}`,
+      );
   }
 
-  /** Every acknowledged commit is in this history, or the user wished no sync when it was lost. */
-  #noCommitMissing(branch: Branch, end: number, wished: boolean, where: string): void {
+  /** Checks that this history has every acknowledged commit, unless sync was off when the commit was lost. */
+  #noCommitMissing(branch: Branch, end: number, isSyncOn: boolean, where: string): void {
     for (const other of this.#acked) {
       if (other.acked === 0 || holds(branch, end, other, other.acked)) continue;
-      if (wished) this.#rule('S2', `commit ${other.acked} of ${other} is missing ${where}`);
+      if (isSyncOn) this.#violateUnlessExempt('S2', `commit ${other.acked} of ${other} is missing ${where}`);
       else this.allowedLosses += 1;
       other.acked = 0;
     }
   }
 
-  /** Rows an election could judge by: the newest established one and every later one of this history. */
+  /**
+   * The cluster states that an election could use: the newest established one, and all later ones in this
+   * history.
+   */
   #rowsInForce(server: Server): readonly Registry[] {
     const newest = this.established;
     const rows: Registry[] = [];
@@ -286,12 +312,12 @@ export class Checkers implements ServerWatcher {
       }
       limit = Math.min(limit, at.forkLsn);
     }
-    // A history without the newest established row is no basis for anybody (S3 says so where it matters).
+    // No election may use a history that lacks the newest established cluster state. S3 checks that.
     return newest === null ? rows : [];
   }
 
-  /** S4 in effect: every commit acknowledged so far is on at least k_r members of R. */
-  #holdsMembers(server: Server, lsn: number, when: string): void {
+  /** S4 on the disks: every commit acknowledged so far is on at least k members of R. */
+  #checkMembers(server: Server, lsn: number, when: string): void {
     if (lsn === 0) return;
     const { branch } = server;
     for (const row of this.#rowsInForce(server)) {
@@ -301,31 +327,33 @@ export class Checkers implements ServerWatcher {
         return member !== undefined && holds(member.branch, member.end, branch, lsn);
       });
       if (have.length >= row.syncNeeded) continue;
-      this.#rule(
+      this.#violateUnlessExempt(
         'S4',
-        `commit ${lsn} on ${server.name} is on ${have.length} of {${row.syncMembers.join(', ')}}, row ${rowName(row)} needs ${row.syncNeeded}, ${when}`,
+        `commit ${lsn} on ${server.name} is on ${have.length} of {${row.syncMembers.join(', ')}}, but cluster state ${rowName(row)} needs ${row.syncNeeded}, ${when}`,
       );
       return;
     }
   }
 
-  /** S4 in words: C is a subset of R, k_r <= k_c, by the process that let the commit go. */
-  #settingHolds(server: Server, by: WalSender | null): void {
+  /**
+   * S4 in the setting: the walsender that released the commit lists only members of R, and needs at least k.
+   */
+  #checkSetting(server: Server, by: WalSender | null): void {
     const newest = this.established?.row;
     if (newest === undefined || newest.syncWished === 0 || newest.syncNeeded === 0) return;
     if (this.established === null || !this.#includes(server.branch, server.end, this.established)) return;
     if (by === null && !server.waitingOn)
-      this.#rule(
+      this.#violateUnlessExempt(
         'S4',
-        `${server.name} acknowledged without waiting, row ${rowName(newest)} needs ${newest.syncNeeded}`,
+        `${server.name} acknowledged without waiting, but cluster state ${rowName(newest)} needs ${newest.syncNeeded}`,
       );
     if (by === null) return;
     const { needed, names } = by.setting;
     const outside = names.filter((name) => !newest.syncMembers.some((member) => isSameName(member, name)));
     if (needed < newest.syncNeeded || outside.length > 0) {
-      this.#rule(
+      this.#violateUnlessExempt(
         'S4',
-        `walsender of ${by.name} let a commit go by ${needed} (${names.join(', ')}), row ${rowName(newest)} says ${newest.syncNeeded} of {${newest.syncMembers.join(', ')}}`,
+        `the walsender for ${by.name} released a commit with ${needed} of (${names.join(', ')}), but cluster state ${rowName(newest)} needs ${newest.syncNeeded} of {${newest.syncMembers.join(', ')}}`,
       );
     }
   }
@@ -334,16 +362,19 @@ export class Checkers implements ServerWatcher {
     const row = this.established?.row;
     const managed =
       row === undefined || [...row.nodes, ...row.voters].some(({ name }) => name === server.name);
-    // A removed node runs on as it is; nobody looks after it.
-    if (managed && !this.#excuses.followsFiles(server)) this.#rule('S5', why);
+    // A removed node keeps running unchanged, and no worker manages it.
+    if (managed && !this.#excuses.followsFiles(server)) this.#violateUnlessExempt('S5', why);
   }
 
-  /** At the end: the present master holds everything, and every node's history is part of the master's. */
+  /**
+   * Checks at the end of a run that the master has every acknowledged commit and the established cluster
+   * state.
+   */
   atEnd(master: Server): void {
     this.#nothingMissing(master, 'at the end');
   }
 
-  #rule(rule: string, what: string): void {
+  #violateUnlessExempt(rule: string, what: string): void {
     if (this.#excuses.noGuarantees) return;
     this.violate(rule, what);
   }

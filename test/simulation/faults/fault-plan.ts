@@ -1,30 +1,33 @@
 /**
- * What goes wrong, as a list made beforehand from the seed: each fault has a time and an end, so that a failing run can be
- * repeated with fewer of them. What each does is faults.ts.
+ * Plans the faults of a run in advance, from the seed. Each fault has a start and a duration, so a failing
+ * run can be repeated with fewer of them. faults.ts injects them.
  */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Random } from '../model/random.js';
 
-/** A decision at which a fault strikes: the windows that matter are milliseconds wide. */
+/** A decision that triggers a fault. The windows that matter are only milliseconds wide. */
 export interface Ambush {
   readonly code: ReasonCode;
-  /** How many such decisions pass first. */
+  /** How many of these decisions pass before the fault strikes. */
   readonly skip: number;
   readonly delayMs: number;
 }
 
 export interface Fault {
-  /** With an ambush: not before. */
+  /** When the fault begins. With an ambush, the earliest time at which it may begin. */
   readonly at: number;
   readonly ambush: Ambush | null;
   readonly kind: FaultKind;
-  /** Which node it meets, by its place; for roles: see `aim`. */
+  /** The index of the target node, unless `aim` selects it by role. */
   readonly node: number;
   readonly other: number;
-  /** 'master' and 'standby' are found when the fault begins; 'actor' is who decided, 'peer' somebody else. */
+  /**
+   * The target's role when the fault begins. 'actor' is the host that made the decision, and 'peer' is
+   * another.
+   */
   readonly aim: 'any' | 'master' | 'standby' | 'actor' | 'peer';
   readonly forMs: number;
-  /** A number in [0, 1) for whatever the kind still has to choose. */
+  /** A number in [0, 1) for any further choice that this kind of fault needs. */
   readonly choice: number;
 }
 
@@ -70,7 +73,9 @@ const faultKinds = [
 /** Storms have runs of their own (storm-plan.ts). */
 export type FaultKind = (typeof faultKinds)[number] | 'storm';
 
-/** Faults a cluster must bear without any change of master (L2): where and how long is harmless.ts. */
+/**
+ * Faults that a cluster must survive without a change of master (L2). harmless.ts sets target and duration.
+ */
 export const harmlessKinds: readonly FaultKind[] = [
   'cut-pair',
   'isolate',
@@ -88,7 +93,7 @@ export const harmlessKinds: readonly FaultKind[] = [
   'jump-wall',
 ];
 
-/** Short ones around the bounds of the protocol that are fixed, those around T, and long ones beyond it. */
+/** Draws a duration: short (around the protocol's fixed timeouts), around T, or well beyond T. */
 function durationOf(random: Random, failoverMs: number): number {
   const u = random.unit();
   if (u < 0.3) return random.between(20, 2000);
@@ -100,21 +105,21 @@ export interface PlanOptions {
   readonly from: number;
   readonly nodes: number;
   readonly bursts: number;
-  /** T of this cluster: how long faults and pauses are is measured by it. */
+  /** The cluster's T. The durations of faults and pauses are proportional to it. */
   readonly failoverMs: number;
-  /** Mean pause between bursts, in T. */
+  /** The mean pause between bursts, in multiples of T. */
   readonly every: number;
-  /** Before this burst all is quiet for so long, ms; real clusters are quiet most of the time. */
+  /** A quiet period of `forMs` before the burst with this index. Real clusters are quiet most of the time. */
   readonly quiet: { readonly before: number; readonly forMs: number } | null;
-  /** How many faults wait for a decision; otherwise as the seed says. */
+  /** How many faults wait for a decision. By default, the seed decides. */
   readonly ambushes?: number;
   readonly kinds?: readonly FaultKind[];
   readonly aims?: readonly Fault['aim'][];
-  /** Faults strike at these decisions, several times; otherwise as the seed says. */
+  /** The decisions at which faults strike, several times. By default, the seed decides. */
   readonly ambushCodes?: readonly ReasonCode[];
 }
 
-/** Bursts of one to four faults that overlap, with pauses in which a cluster may or may not recover. */
+/** Plans bursts of one to four overlapping faults. The cluster may or may not recover between them. */
 export function planFaults(random: Random, options: PlanOptions): readonly Fault[] {
   const kinds = options.kinds ?? faultKinds;
   const aims = options.aims ?? (['any', 'master', 'master', 'standby'] as const);
@@ -176,7 +181,7 @@ const ambushCodes: readonly ReasonCode[] = [
   'handover-broken-off',
 ];
 
-/** They wait from a little before one of the bursts on. */
+/** Plans the faults that wait for a decision. Each is armed shortly before one of the bursts. */
 function planAmbushes(
   random: Random,
   options: PlanOptions,

@@ -1,4 +1,4 @@
-/** Puts the faults of a plan into effect, and ends all of them. Nothing here judges. */
+/** Injects the faults of a plan, and heals them. The checks are elsewhere. */
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import { describeFault, type Fault, type FaultKind } from './fault-plan.js';
@@ -32,7 +32,7 @@ function targetOf(cluster: Cluster, fault: Fault, actor: Host | null): Host {
   }
 }
 
-/** Schedules all of them; those that wait for a decision strike once. */
+/** Schedules every fault. A fault that waits for a decision strikes once. */
 export function schedule(cluster: Cluster, faults: readonly Fault[]): void {
   const waiting = new Map<Fault, number>();
   for (const fault of faults) {
@@ -72,10 +72,13 @@ function begin(cluster: Cluster, fault: Fault, actor: Host | null): void {
   }
 }
 
-/** All faults over: network whole, machines on, processes running. Servers that are down are left to their workers. */
+/**
+ * Heals the network, powers the machines on and resumes all processes. Crashed servers are left to their
+ * workers.
+ */
 export function healAll(cluster: Cluster): void {
   const { network, world } = cluster;
-  world.say('fault', 'all faults are over');
+  world.say('fault', 'all faults are healed');
   cluster.healed = true;
   for (const a of machines(cluster)) {
     for (const b of machines(cluster)) {
@@ -95,10 +98,10 @@ export function healAll(cluster: Cluster): void {
     Object.assign(server, { replayDelayMs: 0, diskMs: 0, connectionsFull: false, startFails: false });
     server.checkpointerBusyUntil = 0;
     server.recovery.paused = false;
-    // A disk that a play holds up, and did not come to let go.
+    // Undo the stalled disk of a scenario that ended before it could release it.
     Reflect.deleteProperty(server.recovery, 'received');
     server.recovery.scheduleReplay();
-    // What an operator stopped, an operator starts.
+    // An operator restarts a server that an operator has stopped.
     if (server.life === 'down' && server.cleanShutdown && host.powered) server.start();
   }
   for (const witness of cluster.witnesses) {

@@ -1,6 +1,6 @@
 /**
- * L2: one fault after the other that a cluster must bear, each over and mended before the next. The master stays, whatever
- * else its nodes do.
+ * Checks L2 with one tolerable fault after another. The cluster recovers from each before the next begins,
+ * and the master must never change.
  */
 import { failoverTimeMs } from '../../../src/core/model/types.js';
 import type { Violation } from '../checks/checkers.js';
@@ -11,7 +11,7 @@ import { describe, problemOf, topologyOf } from '../runs/run.js';
 import { type Fault, type FaultKind, harmlessKinds } from './fault-plan.js';
 import { schedule } from './faults.js';
 
-/** A loss of the master's own server is another matter. */
+/** These faults would justify a failover if they hit the master. */
 const onStandbysOnly: readonly FaultKind[] = [
   'backend-crash',
   'crash-server',
@@ -22,26 +22,29 @@ const onStandbysOnly: readonly FaultKind[] = [
   'slow-replay',
 ];
 
-/** A path so slow that a poll fails is a cut; wall time that jumps ahead is a machine that slept, and ends a lease (I2). */
-const milder: ReadonlyMap<FaultKind, number> = new Map([
+/**
+ * Upper bounds of `choice`. A path so slow that a poll fails is a cut. A forward jump of the wall clock looks
+ * like a suspension and ends the lease (I2).
+ */
+const maxChoice: ReadonlyMap<FaultKind, number> = new Map([
   ['slow-path', 0.4],
   ['jump-wall', 0.5],
 ]);
 
 const faultsPerRun = 6;
-/** A standby that was lost is back by then, with T more. */
-const mendedMs = 180_000;
+/** A lost standby is back after this time plus T. */
+const recoveryMs = 180_000;
 
 function failoverMsOf({ settings }: Topology): number {
   return failoverTimeMs({ ...settings, name: '', seed: 1 });
 }
 
-/** Harmless as long as it is over long before the lease. */
+/** These faults are harmless only if they end long before the lease does. */
 const brief: readonly FaultKind[] = ['kill-worker', 'stop-worker', 'stall-worker', 'isolate'];
 
 function durationOf(random: Random, kind: FaultKind, topology: Topology): number {
   if (brief.includes(kind)) return random.between(0, 0.2) * topology.settings.leaseTtlMs;
-  // Who starts a server waits until it is stopped.
+  // An operator waits for the shutdown to finish before starting the server again.
   return (kind === 'stop-server' ? 1000 : 0) + random.between(0, 3) * failoverMsOf(topology);
 }
 
@@ -57,7 +60,7 @@ function draw(random: Random, { topology, world }: Cluster): Fault {
     other: (node + random.integer(1, nodes - 1)) % nodes,
     aim: onStandbysOnly.includes(kind) ? 'standby' : 'any',
     forMs: Math.round(durationOf(random, kind, topology)),
-    choice: Math.round((milder.get(kind) ?? 1) * random.unit() * 1000) / 1000,
+    choice: Math.round((maxChoice.get(kind) ?? 1) * random.unit() * 1000) / 1000,
   };
 }
 
@@ -73,15 +76,15 @@ export function runHarmless(seed: number, workerClass: WorkerClass, recording = 
   const random = new Random(seed, 5);
   const faults: Fault[] = [];
   watcher.stopAtFirst = true;
-  const untilWhole = () => {
-    const boundMs = mendedMs + failoverMsOf(topology);
+  const runUntilHealthy = () => {
+    const boundMs = recoveryMs + failoverMsOf(topology);
     for (const until = world.now + boundMs; problemOf(cluster) !== null && !world.halted; ) {
       world.runUntil(world.now + 1000);
       if (world.now > until) watcher.violate('L1', `${problemOf(cluster)}: ${describe(cluster)}`);
     }
   };
   cluster.start();
-  untilWhole();
+  runUntilHealthy();
   world.runUntil(world.now + 2 * topology.settings.leaseTtlMs);
   watcher.steady = true;
   while (faults.length < faultsPerRun && !world.halted) {
@@ -89,7 +92,7 @@ export function runHarmless(seed: number, workerClass: WorkerClass, recording = 
     faults.push(fault);
     schedule(cluster, [fault]);
     world.runUntil(fault.at + fault.forMs + 1000);
-    untilWhole();
+    runUntilHealthy();
     world.runUntil(world.now + topology.settings.leaseTtlMs);
   }
   return { violation: watcher.violations[0] ?? null, faults, cluster };

@@ -1,4 +1,4 @@
-/** Faults of the network: cuts of every kind, slow and lossy paths. Each returns what ends it. */
+/** Network faults: cuts of every kind, and slow or lossy paths. Each returns a function that heals it. */
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import type { Machine, Path } from '../model/network.js';
@@ -47,11 +47,11 @@ function partition(cluster: Cluster, host: Host, fault: Fault): () => void {
 
 function flap(cluster: Cluster, host: Host, fault: Fault): () => void {
   let over = false;
-  const mend = () => isolate(cluster, host, 'up', 'up');
+  const heal = () => isolate(cluster, host, 'up', 'up');
   const turn = (cut: boolean) => {
     if (over || cluster.healed) return;
     if (cut) isolate(cluster, host, 'drop', 'drop');
-    else mend();
+    else heal();
     const { random } = cluster.world;
     cluster.world.after(random.between(100, cut ? 3000 : 9000), () => turn(!cut));
   };
@@ -59,7 +59,7 @@ function flap(cluster: Cluster, host: Host, fault: Fault): () => void {
   void fault;
   return () => {
     over = true;
-    mend();
+    heal();
   };
 }
 

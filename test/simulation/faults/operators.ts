@@ -1,4 +1,6 @@
-/** What operators do meanwhile: nodes added and removed, the wish for synchronous replication changed, priorities set. */
+/**
+ * Operator actions during a run: changes of membership, sync and priority, switchovers, pauses and failovers.
+ */
 import { isInMaintenance, openRequest, pauseOf } from '../../../src/core/model/plan.js';
 import type { Registry } from '../../../src/core/model/types.js';
 import { type Cluster, type Topology, voterOf, witnessOf } from '../model/cluster.js';
@@ -42,14 +44,14 @@ export function planOperators(
   const plans: OperatorPlan[] = [];
   if (kinds === undefined && random.chance(0.5)) return plans;
   const names = Array.from({ length: topology.nodes }, (_, i) => `n${i + 1}`);
-  const wishes = [
+  const syncSettings = [
     '',
     `ANY 1 (${names.join(', ')})`,
     `FIRST 1 (${names.join(', ')})`,
     'n2, n3',
     `ANY 1 (${names[0]}, n2)`,
   ];
-  if (topology.nodes > 3) wishes.push(`ANY 2 (${names.join(', ')})`);
+  if (topology.nodes > 3) syncSettings.push(`ANY 2 (${names.join(', ')})`);
   const usual: OperatorPlan['kind'][] = ['del-node', 'add-node', 'add-node', 'change-wish', 'change-wish'];
   if (topology.witnesses > 0) usual.push('del-witness', 'add-witness', 'add-witness');
   usual.push(
@@ -72,14 +74,17 @@ export function planOperators(
       ),
       kind: random.pick(kinds ?? usual),
       node: random.integer(0, topology.nodes - 1),
-      wish: random.pick(wishes),
+      wish: random.pick(syncSettings),
     });
   }
   return plans;
 }
 
-/** In one cluster of four people say `pgkeeper failover` during faults, on any node. They accept no loss, so it excuses nothing. */
-export function planWords(
+/**
+ * In one run of four, operators run `pgkeeper failover` on random nodes during faults. They do not accept
+ * data loss, so this excuses no violation.
+ */
+export function planFailoverRequests(
   random: Random,
   { nodes }: Topology,
   faults: readonly Fault[],
@@ -114,10 +119,10 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   const host = cluster.hosts[plan.node];
   const master = cluster.writable[0];
   if (host === undefined) return;
-  // Nothing new is planned when all is to come to rest.
+  // Start no planned work after the faults are healed, so that the cluster can settle.
   if (cluster.healed && plannedWork.has(plan.kind)) return;
   if (plan.kind === 'resume') return resume(cluster);
-  if (plan.kind === 'failover') return sayWord(cluster, host);
+  if (plan.kind === 'failover') return requestFailover(cluster, host);
   if (master === undefined) return;
   cluster.hurry(20_000);
   cluster.watchClosely(5000);
@@ -143,7 +148,7 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
       addWitness(cluster, plan.node);
       return;
     case 'change-wish':
-      // The same file on every server, then a reload, as people do it.
+      // Edit the file on every server and reload, as an operator would.
       for (const each of cluster.hosts) {
         each.server.alterSystem({ userNames: plan.wish });
         if (each.server.life === 'up') each.server.reload();
@@ -179,22 +184,22 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   }
 }
 
-/** So long the operator's session stays open. */
-const wordMs = 30_000;
+/** How long the session with the failover request stays open. */
+const failoverRequestMs = 30_000;
 
-function sayWord({ world }: Cluster, { server, settings }: Host): void {
-  // One that may never lead would need another word after each fence.
+function requestFailover({ world }: Cluster, { server, settings }: Host): void {
+  // Skip a node with priority 0: it would need a new failover request each time it is fenced.
   if (server.life !== 'up' || server.writable || settings.priority === 0) return;
   world.say('operator', `failover on ${server.name}`);
   server.operatorWord = false;
-  world.after(wordMs, () => {
+  world.after(failoverRequestMs, () => {
     server.operatorWord = null;
   });
 }
 
 /**
- * resume() on the master, whose worker ends the pause once it has its votes. Without a master that takes writes, on every standby; an operator
- * who does that has made sure that no former master runs.
+ * Runs resume() on the master, whose worker ends the pause once it has its votes. If no server accepts
+ * writes, runs it on every standby. An operator who does that has made sure that no former master is running.
  */
 export function resume(cluster: Cluster): void {
   const [master] = cluster.writable;
@@ -204,23 +209,24 @@ export function resume(cluster: Cluster): void {
     return;
   }
   for (const { server } of cluster.hosts) {
-    const isHeard = server.life === 'up' && !server.frozen && pauseOf(server.row) !== null;
-    if (isHeard) server.overruled = server.row?.version ?? null;
+    const canResume = server.life === 'up' && !server.frozen && pauseOf(server.row) !== null;
+    if (canResume) server.overruled = server.row?.version ?? null;
   }
 }
 
-/** What was planned is over when all is to be whole again. */
+/** Ends pauses and maintenance, so that the cluster can become healthy at the end of a run. */
 export function endPlannedWork(cluster: Cluster): void {
   resume(cluster);
   for (const host of cluster.hosts) {
     const { server } = host;
-    // What people stopped, a master that was left to them in the pause, a node in its maintenance: they start it.
-    const isLeft =
+    // The operator starts what workers leave alone: a server that was stopped by hand, a node in maintenance,
+    // or the master of a paused cluster.
+    const isLeftToOperator =
       (server.cleanShutdown && host.state === 'unreachable') ||
       isInMaintenance(server.row, host.name) ||
       (pauseOf(server.row) !== null && server.row?.master === host.name);
     const isDown = server.life === 'down' && host.powered && host.worker !== null;
-    if (isLeft && isDown && cluster.writable.length === 0) server.start();
+    if (isLeftToOperator && isDown && cluster.writable.length === 0) server.start();
     if (!server.writable) continue;
     changeNodes(host.server, (row) =>
       row.nodes.some(({ maintenance }) => maintenance)
@@ -244,7 +250,10 @@ function addNode(cluster: Cluster, place: number): void {
   );
 }
 
-/** With two nodes and no other witness the loss of one node would be an outage: who removes it means to replace it. */
+/**
+ * Removes a witness, except from a two-node cluster. There the loss of one node would then be an outage, so
+ * an operator would replace the witness instead.
+ */
 function delWitness(cluster: Cluster, place: number): void {
   const master = cluster.writable[0];
   const witness = cluster.witnesses[place % Math.max(1, cluster.witnesses.length)];
@@ -256,7 +265,7 @@ function delWitness(cluster: Cluster, place: number): void {
   });
 }
 
-/** Also for a witness that was replaced by another server: removed and added again in one go. */
+/** Registers a witness. One that another server has replaced is removed and added again in one step. */
 export function addWitness(cluster: Cluster, place: number): void {
   const master = cluster.writable[0];
   const witness = cluster.witnesses[place % Math.max(1, cluster.witnesses.length)];
@@ -272,7 +281,10 @@ export function addWitness(cluster: Cluster, place: number): void {
   );
 }
 
-/** add_node and del_node as an operator runs them on the master: the wish only, locally committed. */
+/**
+ * Changes the registry as add_node and del_node do on the master. This commits locally, and changes only the
+ * desired membership.
+ */
 function changeNodes(server: Server, change: (row: Registry) => Registry | null): boolean {
   const row = server.row;
   if (!server.writable || row === null || awaitsItsRow(server)) return false;

@@ -1,4 +1,7 @@
-/** Faults of workers, servers and machines. Each returns what ends it; null when it ends by itself. */
+/**
+ * Faults of workers, servers and machines. Each returns a function that heals it, or null if it ends by
+ * itself.
+ */
 import { runLongQuery } from '../model/clients.js';
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
@@ -6,13 +9,13 @@ import type { Server } from '../model/server.js';
 import { restartAfterBackendCrash } from '../model/shutdown.js';
 import type { Effect } from './network-faults.js';
 
-/** Supervisors start a worker again, as systemd does. */
+/** Restarts a worker, as a supervisor such as systemd does. */
 function reviveWorker(cluster: Cluster, host: Host): void {
   if (host.powered && !host.paused) host.startWorker();
   else cluster.world.after(500, () => reviveWorker(cluster, host));
 }
 
-/** A machine that comes back starts its server as its boot does: whatever the data directory says. */
+/** Boots a machine. The server starts in whatever role its data directory says. */
 export function boot(cluster: Cluster, host: Host): void {
   host.powerOn();
   const { random } = cluster.world;
@@ -22,7 +25,7 @@ export function boot(cluster: Cluster, host: Host): void {
   cluster.world.after(workerMs, () => host.whenAwake(() => host.startWorker()));
 }
 
-/** Checkpoints, and slots that hold too much: only who streams now finds what it needs. */
+/** Removes all WAL that no current stream needs, as checkpoints do when slots retain too much. */
 export function removeWal(server: Server): void {
   const streaming = server.senders.filter(({ connection }) => connection.isWhole);
   server.recovery.walFrom = Math.min(server.end, ...streaming.map(({ flushed }) => flushed));
@@ -66,7 +69,7 @@ export const processEffects = {
     if (!host.powered) return null;
     host.pause();
     const begun = cluster.world.now;
-    // Whether monotonic time goes on is the hypervisor's business.
+    // It depends on the hypervisor whether monotonic time advances.
     return () => host.unpause(fault.choice < 0.6 ? cluster.world.now - begun : 0);
   },
   'power-off': (cluster, host) => {
@@ -93,7 +96,7 @@ export const processEffects = {
     return null;
   },
   'stop-server': (_cluster, host) => {
-    // Whoever stopped it starts it, also where it is down late.
+    // The operator restarts the server, even if the shutdown ends only after the fault.
     let isOver = false;
     const start = () => host.whenAwake(() => host.server.start());
     host.server.stop(() => {

@@ -1,4 +1,4 @@
-/** What a storm does when it strikes. Each storm has a taste of its own: it leaves half of the moves out, and so makes the others often. */
+/** The moves of a storm. Each storm uses a random half of them, so that it makes those often. */
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import type { Random } from '../model/random.js';
@@ -11,7 +11,7 @@ export class Moves {
   readonly #cluster: Cluster;
   readonly #random: Random;
   readonly #servers: readonly Server[];
-  readonly #liked: readonly (readonly [string, Move])[];
+  readonly #chosen: readonly (readonly [string, Move])[];
   #stalled: StalledStream[] = [];
 
   constructor(cluster: Cluster, random: Random) {
@@ -19,19 +19,19 @@ export class Moves {
     this.#random = random;
     this.#servers = [...cluster.hosts.map(({ server }) => server), ...cluster.witnesses];
     const split = ['split off', (host: Host) => this.#split(host)] as const;
-    this.#liked = [split, split, ...Object.entries(this.#others()).filter(() => random.chance(0.5))];
+    this.#chosen = [split, split, ...Object.entries(this.#others()).filter(() => random.chance(0.5))];
   }
 
   #others(): Record<string, Move> {
     const random = this.#random;
     return {
-      'cut one from': ({ server }) => this.#part(server, random.pick(this.#servers), random.chance(0.5)),
-      'join one to': ({ server }) => this.#join(server, random.pick(this.#servers)),
-      'join some to': ({ server }) => {
-        for (const other of this.#servers) if (random.chance(0.6)) this.#join(server, other);
+      'cut one link of': ({ server }) => this.#cut(server, random.pick(this.#servers), random.chance(0.5)),
+      'restore one link of': ({ server }) => this.#reconnect(server, random.pick(this.#servers)),
+      'restore some links of': ({ server }) => {
+        for (const other of this.#servers) if (random.chance(0.6)) this.#reconnect(server, other);
       },
       'power off': (host) => host.powerOff(),
-      'power off, and one more beside': (host) => {
+      'power off a random host and': (host) => {
         host.powerOff();
         random.pick(this.#cluster.hosts).powerOff();
       },
@@ -47,36 +47,39 @@ export class Moves {
           if (receiver.standby.recovery.receiver === receiver && random.chance(0.7))
             this.#stalled.push(new StalledStream(receiver.standby));
       },
-      'slow or quicken the replay of': ({ server }) => {
+      'change the replay speed of': ({ server }) => {
         server.replayDelayMs = random.pick([0, 0, 300, 2000]);
       },
     };
   }
 
-  /** Some of what was done before is undone; then one move or more, as a rule against whoever has just decided, or takes writes. */
+  /**
+   * Undoes some earlier moves, then makes one to three new ones. They usually hit the host that has just made
+   * a decision, or a host that accepts writes.
+   */
   make(actor: Host | null): void {
     const random = this.#random;
     const { hosts, world } = this.#cluster;
     for (const host of hosts) this.#revive(host);
-    if (random.chance(0.5)) this.letStreamsGo();
+    if (random.chance(0.5)) this.releaseStreams();
     for (let left = random.pick([1, 1, 2, 3]); left > 0; left--) {
       const leading = actor === null || random.chance(0.3) ? this.#cluster.writable : [actor];
       const host = random.pick(leading.length > 0 && random.chance(0.7) ? leading : hosts);
-      const [name, move] = random.pick(this.#liked);
+      const [name, move] = random.pick(this.#chosen);
       world.say('storm', `${name} ${host.name}`);
       move(host);
     }
-    // Commits that wait, and tails of every length.
+    // Create waiting commits, and unreplicated WAL of various lengths.
     for (const { server } of this.#cluster.writable)
       for (let left = random.pick([1, 1, 5, 80]); left > 0; left--) writeOnce(server);
   }
 
-  letStreamsGo(): void {
+  releaseStreams(): void {
     for (const stream of this.#stalled) stream.end();
     this.#stalled = [];
   }
 
-  /** Server and worker come back apart: either may be without the other for long. */
+  /** The server and the worker come back separately, so either may run alone for a long time. */
   #revive(host: Host): void {
     const random = this.#random;
     if (random.chance(0.6)) host.resumeWorker();
@@ -87,22 +90,26 @@ export class Moves {
     if (random.chance(0.6)) host.startWorker();
   }
 
-  /** Two sides in the place of all cuts before, with a majority on the other one. */
+  /** Replaces all earlier cuts by a partition that puts this host into the minority. */
   #split({ server }: Host): void {
     const random = this.#random;
-    const few = new Set([server]);
-    for (let i = 1; i < Math.floor((this.#servers.length - 1) / 2); i++) few.add(random.pick(this.#servers));
+    const minority = new Set([server]);
+    for (let i = 1; i < Math.floor((this.#servers.length - 1) / 2); i++)
+      minority.add(random.pick(this.#servers));
     const isUnnoticed = random.chance(0.6);
-    this.#cluster.world.say('storm', `apart: ${[...few].map(({ name }) => name).join(' ')}`);
+    this.#cluster.world.say('storm', `minority: ${[...minority].map(({ name }) => name).join(' ')}`);
     for (const a of this.#servers)
       for (const b of this.#servers) {
-        if (few.has(a) === few.has(b)) this.#join(a, b);
-        else if (few.has(a)) this.#part(a, b, isUnnoticed);
+        if (minority.has(a) === minority.has(b)) this.#reconnect(a, b);
+        else if (minority.has(a)) this.#cut(a, b, isUnnoticed);
       }
   }
 
-  /** Unnoticed: for `other` it is dead at once, and its vote there is free, while it hears nothing and takes `other` for slow. */
-  #part(one: Server, other: Server, isUnnoticed: boolean): void {
+  /**
+   * Cuts two servers apart. If `isUnnoticed`, `other` sees `one` as dead at once and frees its vote, while
+   * `one` gets no reset and takes `other` for slow.
+   */
+  #cut(one: Server, other: Server, isUnnoticed: boolean): void {
     if (one === other) return;
     const { network } = this.#cluster;
     network.setPath(one.machine, other.machine, 'drop');
@@ -113,7 +120,7 @@ export class Moves {
     this.#cluster.hosts.find(({ server }) => server === other)?.hint();
   }
 
-  #join(one: Server, other: Server): void {
+  #reconnect(one: Server, other: Server): void {
     this.#cluster.network.setPath(one.machine, other.machine, 'up');
     this.#cluster.network.setPath(other.machine, one.machine, 'up');
   }

@@ -1,10 +1,13 @@
-/** The run of a seed under storms (storm.ts). Sync is on throughout, so that no clock and no limit excuses anything that is acknowledged. */
+/**
+ * Plans a run with storms (storm.ts). Sync is always on, so no clock fault or documented limit excuses a
+ * commit.
+ */
 import { defaultSettings } from '../../support/core-state.js';
 import { Random } from '../model/random.js';
 import { faultsFrom, type RunOptions, topologyOf } from '../runs/run.js';
 import type { Fault } from './fault-plan.js';
 
-/** Nodes and witnesses. */
+/** Pairs of a node count and a witness count. */
 const sizes = [
   [2, 1],
   [3, 0],
@@ -24,7 +27,7 @@ export function underStorms(seed: number): Omit<RunOptions, 'workerClass'> {
   const [nodes, witnesses] = random.pick(sizes);
   const names = Array.from({ length: Math.min(nodes, random.pick([3, 5])) }, (_, i) => `n${i + 1}`);
   const wish = `${random.pick(['ANY 1', 'ANY 1', 'ANY 2', 'FIRST 1'])} (${names.join(', ')})`;
-  // Workers start all the time: with the usual grace they would hardly ever stand.
+  // Workers restart all the time. With the default grace period, they would hardly ever stand for election.
   const settings = { ...defaultSettings, quorum: 'strict', startupGraceMs: 3000 } as const;
   const faults = Array.from(
     { length: storms },

@@ -1,7 +1,9 @@
 /**
- * A fault that lets no election end in peace. Ordinary faults come in bursts and heal by themselves, so a cluster is mostly whole when the next one
- * strikes. What loses commits is what several broken elections leave behind: rows on no majority, old ballots, long tails, votes that are only
- * believed in. A storm strikes at one decision after the other, and what it has done stays until it does something else.
+ * A storm is a fault that disturbs one election after another. Ordinary faults come in bursts and heal by
+ * themselves, so the cluster is mostly healthy when the next one strikes. But commits are lost through what
+ * several failed elections leave behind: cluster states on a minority, old ballots, long unreplicated WAL,
+ * and votes that were lost unnoticed. A storm strikes at one decision after another, and each move lasts
+ * until a later move undoes it.
  */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Cluster } from '../model/cluster.js';
@@ -10,7 +12,7 @@ import { Random } from '../model/random.js';
 import type { Effect } from './network-faults.js';
 import { Moves } from './storm-moves.js';
 
-const moments: readonly ReasonCode[] = [
+const triggerCodes: readonly ReasonCode[] = [
   'votes-held',
   'peer-ahead',
   'nodes-frozen',
@@ -30,7 +32,7 @@ class Storm {
   readonly #cluster: Cluster;
   readonly #random: Random;
   readonly #moves: Moves;
-  /** The decisions of which one ends the present wait; null = none is waited for. */
+  /** Any of these decisions triggers the next strike. Null while the storm is not waiting. */
   #awaited: readonly ReasonCode[] | null = null;
   #isOver = false;
 
@@ -47,11 +49,11 @@ class Storm {
     this.#wait();
   }
 
-  /** For a moment, while votes are still believed in; or for as long as an election may take to come about. */
+  /** Waits either briefly, while lost votes still seem valid, or long enough for an election to happen. */
   #wait(): void {
     const random = this.#random;
     const { leaseTtlMs } = this.#cluster.topology.settings;
-    const awaited = moments.filter(() => random.chance(0.25));
+    const awaited = triggerCodes.filter(() => random.chance(0.25));
     this.#awaited = awaited;
     const leases = random.chance(0.4) ? random.unit() ** 2 / 2 : random.between(1, 4);
     this.#cluster.world.after(leases * leaseTtlMs, () => {
@@ -59,7 +61,7 @@ class Storm {
     });
   }
 
-  hear(actor: Host, code: string): void {
+  onDecision(actor: Host, code: string): void {
     if (this.#awaited?.some((one) => one === code) !== true) return;
     this.#awaited = null;
     this.#cluster.world.after(this.#random.pick([0, 2, 40]) * this.#random.unit(), () => this.strike(actor));
@@ -67,18 +69,18 @@ class Storm {
 
   end(): void {
     this.#isOver = true;
-    this.#moves.letStreamsGo();
+    this.#moves.releaseStreams();
   }
 }
 
-/** Cuts and hosts without power outlast it. */
+/** Network cuts and power losses outlast the storm. */
 export const storm: Effect = (cluster, _host, fault) => {
   const one = new Storm(cluster, new Random(fault.choice * 2 ** 32));
   cluster.hadStorm = true;
   const { onDecision } = cluster;
   cluster.onDecision = (actor, code, record) => {
     onDecision?.(actor, code, record);
-    one.hear(actor, code);
+    one.onDecision(actor, code);
   };
   one.strike(null);
   return () => one.end();

@@ -1,4 +1,7 @@
-/** Faults of witnesses: they stop, lose power, answer slowly, or another server takes their place. Nothing where there is none. */
+/**
+ * Faults of witnesses: they stop, lose power, hang or are replaced. These do nothing in a cluster without
+ * one.
+ */
 import type { Cluster } from '../model/cluster.js';
 import type { KeptRow, Server } from '../model/server.js';
 import type { Branch } from '../model/wal.js';
@@ -9,14 +12,14 @@ function witnessOf(cluster: Cluster, fault: Fault): Server | undefined {
   return cluster.witnesses[Math.floor(fault.choice * cluster.witnesses.length)];
 }
 
-/** A witness that is up again: somebody's ordinary server, which nobody here looks after. */
+/** Starts a witness again. It is an ordinary server that no worker manages. */
 export function startWitness(server: Server): void {
   server.machine.powered = true;
   server.around.network.retransmit();
   server.start();
 }
 
-/** The server that was added, as it was when another one took its place. */
+/** The registered witness, as it was when another server replaced it. */
 interface Original {
   readonly address: string;
   readonly branch: Branch;
@@ -29,17 +32,20 @@ function originalOf({ address, branch, kept }: Server): Original {
   return { address, branch, kept: [...kept] };
 }
 
-/** Added anew: what was in its place before is gone for good. */
+/** The witness is registered anew, so the server that it replaced is gone for good. */
 export function forgetOriginal(server: Server): void {
   originals.delete(server);
 }
 
-/** Nobody can be master to register the new one: operators bring the old one back, with its disk. False where it was never replaced. */
+/**
+ * An operator brings back the original witness with its disk, because there is no master to register the
+ * replacement. Returns false if the witness was never replaced.
+ */
 export function bringBack(server: Server): boolean {
   const original = originals.get(server);
   if (original === undefined) return false;
   originals.delete(server);
-  server.crash('the original comes back');
+  server.crash('the original witness is restored');
   server.address = original.address;
   server.branch = original.branch;
   server.kept.clear();
@@ -72,7 +78,10 @@ export const witnessEffects = {
     server?.freeze();
     return () => server?.thaw();
   },
-  /** Its standby was promoted, or a snapshot restored: another server under the same name, with what it kept or without. */
+  /**
+   * The witness's standby was promoted, or a snapshot was restored. Another server now has the same name,
+   * with or without the stored state.
+   */
   'witness-replaced': (cluster, _host, fault) => {
     const server = witnessOf(cluster, fault);
     if (server === undefined || server.life !== 'up') return null;

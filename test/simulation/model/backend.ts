@@ -1,6 +1,6 @@
 /**
- * What a worker's commands do on a modelled server, statement by statement, as src/postgres does it. Each `yield null` is
- * an answered statement (the next one comes over the network), each `yield ms` a wait inside a statement.
+ * Runs a worker's commands on a modelled server, statement by statement, as src/postgres does. `yield null`
+ * ends a statement, and the next one arrives over the network. `yield ms` waits inside a statement.
  */
 import type { Awaited, Command, SyncRow } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
@@ -11,7 +11,7 @@ import { commit, notifies, StatementFailure } from './committing.js';
 import { namesOf } from './configuration.js';
 import type { Host } from './host.js';
 import { withOpenRequest, withPause, withRequest } from './planned-work.js';
-import { lookAt, meetsLock, toLsn } from './poll.js';
+import { meetsLock, pollServer, toLsn } from './poll.js';
 import { promote } from './promotion.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
@@ -19,7 +19,7 @@ import { shapedRow } from './shapes.js';
 import { release, tryVote } from './vote.js';
 
 export interface BackendContext {
-  /** Whose worker asks. */
+  /** The host of the worker that sent the command. */
   readonly host: Host;
   readonly deadlineMs: number;
 }
@@ -28,11 +28,11 @@ type Steps = Generator<number | null, Answer>;
 
 const done: Answer = { kind: 'done' };
 
-/** Commands that are one statement; null = it takes more. */
+/** Answers a command that is a single statement. Returns null for any other command. */
 export function answerAtOnce(session: Session, command: Command, host: Host): Answer | null {
   if (command.kind === 'renew') return { kind: 'renewed' };
   if (command.kind === 'observe' && command.wait === undefined && !meetsLock(session, host))
-    return { kind: 'observed', observation: lookAt(session) };
+    return { kind: 'observed', observation: pollServer(session) };
   return null;
 }
 
@@ -45,7 +45,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
         throw new StatementFailure('speaks', 'canceling statement due to lock timeout');
       }
       if (command.wait !== undefined) yield* waitFor(session, command.wait);
-      return { kind: 'observed', observation: lookAt(session) };
+      return { kind: 'observed', observation: pollServer(session) };
     case 'renew':
       return { kind: 'renewed' };
     case 'try-vote':
@@ -90,7 +90,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       yield null;
       yield* promote(session, command);
       yield null;
-      return { kind: 'observed', observation: lookAt(session) };
+      return { kind: 'observed', observation: pollServer(session) };
     case 'prove-hold':
       return yield* proveHold(session, context.deadlineMs);
     case 'write-epoch':
@@ -101,7 +101,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
         command.basis,
       );
     case 'write-witness':
-      return yield* keep(session, context, command);
+      return yield* writeWitness(session, context, command);
     case 'write-sync':
       return yield* write(session, context, (row) => ({ ...row, ...syncColumns(command.sync) }));
     case 'write-voters':
@@ -140,7 +140,7 @@ function requireRecovery(server: Server, wanted: boolean): void {
     throw new StatementFailure('speaks', wanted ? 'no longer in recovery' : 'in recovery');
 }
 
-/** A cheap question asked again and again for a tenth of a second at most. */
+/** Repeats a cheap query until the condition holds, for at most 100 ms. */
 function* waitFor(session: Session, wait: Awaited): Generator<number | null, void> {
   const { server } = session;
   const { world } = server.around;
@@ -180,14 +180,15 @@ function* setNames(session: Session, names: string | null, deadlineMs: number): 
     yield null;
     if (namesOf(session.configuration) === names) return done;
     if (world.now > until) {
-      if (server.endsForNames) throw new StatementFailure('speaks', 'the names did not take effect');
-      return { kind: 'busy', detail: 'the names did not take effect' };
+      if (server.endsForNames)
+        throw new StatementFailure('speaks', 'synchronous_standby_names did not take effect');
+      return { kind: 'busy', detail: 'synchronous_standby_names did not take effect' };
     }
     yield pauseMs;
   }
 }
 
-/** The last answered statement was the commit: from then on it is flushed here. */
+/** Changes the cluster state in one transaction. The change is flushed locally once COMMIT has returned. */
 function* write(
   session: Session,
   context: BackendContext,
@@ -197,7 +198,7 @@ function* write(
   const { server } = session;
   requireRecovery(server, false);
   yield null;
-  if (server.row === null) throw new StatementFailure('speaks', 'the registry row is empty');
+  if (server.row === null) throw new StatementFailure('speaks', 'cluster_state is empty');
   if (server.recovery.registryIsLocked) {
     yield lockTimeoutMs(context.host.settings.leaseTtlMs);
     if (basis === null) return { kind: 'busy' };
@@ -207,12 +208,12 @@ function* write(
   yield null;
   const writeNow = () => {
     const before = server.row;
-    if (before === null) throw new StatementFailure('speaks', 'the registry row is empty');
+    if (before === null) throw new StatementFailure('speaks', 'cluster_state is empty');
     const after = change(before);
     const next = after === before ? before : shapedRow({ ...after, version: after.version + 1 });
     if (next.epoch < before.epoch) throw new StatementFailure('speaks', 'cluster_state moves forward only');
-    const takenOver = basis !== null && compareRegistry(basis, before) > 0 ? basis : null;
-    if (next !== before) server.writeRow(next, takenOver);
+    const adopted = basis !== null && compareRegistry(basis, before) > 0 ? basis : null;
+    if (next !== before) server.writeRow(next, adopted);
     return next;
   };
   const row = yield* commit(session, context.host.settings.leaseTtlMs, writeNow, isNotifying);
@@ -244,7 +245,7 @@ function withEpoch(
         ]
       : row.promotions;
   const { epoch, basis } = command;
-  // What a witness alone knew is taken over, as in src/postgres/write-epoch.ts.
+  // Adopt a newer cluster state that only a witness had, as src/postgres/write-epoch.ts does.
   const newer = compareRegistry(basis, row) > 0;
   const known = newer
     ? { version: Math.max(row.version, basis.version), voters: basis.voters, nodes: basis.nodes }
@@ -253,7 +254,7 @@ function withEpoch(
   return withOpenRequest(next, openRequest(row));
 }
 
-/** is_nextmaster and is_sync live in node_info; a change of them raises the version. */
+/** is_nextmaster and is_sync are columns of node_info. Changing them raises the version. */
 function* writeFlags(
   session: Session,
   context: BackendContext,
@@ -274,24 +275,24 @@ function* proveHold(session: Session, deadlineMs: number): Steps {
   const { server } = session;
   const { world } = server.around;
   const until = world.now + deadlineMs * 0.7;
-  const not = (detail: string): Answer => ({ kind: 'proven', proven: false, detail });
+  const notProven = (detail: string): Answer => ({ kind: 'proven', proven: false, detail });
   yield world.random.tail(6, 60);
   if (namesOf(server.postmasterConfiguration) !== holdNames)
-    return not('the postmaster has not reloaded yet');
+    return notProven('the postmaster has not reloaded yet');
   if (server.inRecovery) throw new StatementFailure('speaks', 'in recovery');
   const marker = server.append(60);
-  if (!server.waitingOn) return not('the marker commit did not wait');
+  if (!server.waitingOn) return notProven('the marker commit did not wait');
   for (let pauseMs = 3; ; pauseMs = Math.min(100, pauseMs * 2)) {
-    if (server.released >= marker || !server.waitingOn) return not('the marker commit did not wait');
+    if (server.released >= marker || !server.waitingOn) return notProven('the marker commit did not wait');
     const counting = server.senders.filter((sender) => sender.priority > 0).length;
     if (counting === 0) return { kind: 'proven', proven: true, detail: 'marker waits, no walsender counts' };
-    if (world.now > until) return not(`${counting} walsenders still count`);
+    if (world.now > until) return notProven(`${counting} walsenders still count`);
     yield pauseMs;
   }
 }
 
-/** The newer of what is there and what is given, flushed before the answer. */
-function* keep(
+/** Stores the cluster state and the ballot on a witness if they are newer. Flushes before it answers. */
+function* writeWitness(
   session: Session,
   context: BackendContext,
   command: Extract<Command, { kind: 'write-witness' }>,
@@ -310,9 +311,9 @@ function* keep(
     return isNew;
   });
   if (isNewer && registry !== null) {
-    server.say(`keeps row (epoch ${registry.epoch}, version ${registry.version})`);
+    server.say(`stores cluster state (epoch ${registry.epoch}, version ${registry.version})`);
     server.around.watcher.kept(server, registry);
   }
   yield null;
-  return { kind: 'observed', observation: lookAt(session) };
+  return { kind: 'observed', observation: pollServer(session) };
 }

@@ -1,6 +1,6 @@
 /**
- * Writers: one beside every server, never cut off from it, writing whenever that server takes writes. What a server
- * acknowledges counts from the moment it does, whether or not the answer reaches anybody.
+ * Simulated clients. Each server has a local writer, which is never cut off and writes whenever the server
+ * accepts writes. A commit counts as acknowledged when the server sends the answer, even if it never arrives.
  */
 import { Connection } from './network.js';
 import type { Server } from './server.js';
@@ -11,12 +11,12 @@ import type { World } from './world.js';
 export class Writer {
   readonly #server: Server;
   readonly #world: World;
-  /** Longest pause before the next write, ms, as things are. */
+  /** The current upper bound of the pause before the next write, in ms. */
   readonly #pauseMs: () => number;
   #session: Session | null = null;
   #pending = false;
   #stopped = false;
-  /** When the next write comes; Infinity = none while that server takes none. */
+  /** The time of the next write. Infinity while the server accepts no writes. */
   #nextAt = Number.POSITIVE_INFINITY;
 
   constructor(server: Server, pauseMs: () => number) {
@@ -26,7 +26,9 @@ export class Writer {
     this.wake();
   }
 
-  /** That server takes writes, or there is more to see now: a long pause is cut short. */
+  /**
+   * Schedules the next write, or moves it forward. Called when the server becomes writable or the rate rises.
+   */
   wake(): void {
     if (!this.#server.writable) return;
     const longest = this.#pauseMs();
@@ -77,7 +79,7 @@ export class Writer {
   }
 }
 
-/** A long query on a standby: replay waits for it, as with max_standby_streaming_delay = -1. */
+/** Starts a long query that blocks replay on a standby, as with max_standby_streaming_delay = -1. */
 export function runLongQuery(server: Server, forMs: number): void {
   if (server.life !== 'up' || !server.inRecovery) return;
   const connection = new Connection(server.around.network, server.machine, server.machine);

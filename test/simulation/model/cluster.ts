@@ -1,4 +1,4 @@
-/** Composition: a whole cluster in one world. Topology in, running hosts out. */
+/** Builds a simulated cluster from a topology: hosts, witnesses, network, clients and checkers. */
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { CoreSettings, Registry, Voter } from '../../../src/core/model/types.js';
 import { Checkers } from '../checks/checkers.js';
@@ -18,46 +18,46 @@ import { World } from './world.js';
 export interface Topology {
   readonly nodes: number;
   readonly witnesses: number;
-  /** synchronous_standby_names in every server's own file. */
+  /** The synchronous_standby_names in every server's postgresql.conf. */
   readonly wish: string;
   readonly settings: Omit<CoreSettings, 'name' | 'seed'>;
   readonly latencyMs: number;
-  /** Most by which a machine's clock is fast or slow. */
+  /** The largest error of a clock's rate, as a fraction. */
   readonly clockError: number;
 }
 
 export const systemIdentifier = '7000000000000000001';
 
-/** What a worker that wakes up may take to end its server. */
-const wakingMs = 100;
+/** The time that a worker may take to kill its server after both have hung. */
+const killAfterHangMs = 100;
 
 export class Cluster implements Surroundings {
   readonly topology: Topology;
   readonly world: World;
   readonly network: Network;
   readonly hosts: Host[] = [];
-  /** Of servers that are to be found by another name than their own. */
+  /** Maps additional addresses to server names. */
   readonly addresses = new Map<string, string>();
   readonly witnesses: Server[] = [];
   readonly watcher: Checkers;
   readonly flags = new Map<Branch, string>();
   readonly pool: Pool = { paused: false };
-  /** Witnesses added anew so far. */
+  /** How many times a witness has been registered anew. */
   added = 0;
-  /** Requests asked so far. */
+  /** How many switchovers have been requested. */
   requests = 0;
   readonly #writers = new Map<Server, Writer>();
-  /** Something is going on until then: writers write often. */
+  /** Until this time, clients write more often. */
   #busyUntil = 0;
-  /** Moments that matter, until then: writers hurry. */
-  #hotUntil = 0;
-  /** Workers were taken away and cut off at will (storm.ts). */
+  /** Until this time, clients write at their highest rate. */
+  #busiestUntil = 0;
+  /** A storm has killed and cut off workers at will (faults/storm.ts). */
   hadStorm = false;
-  /** All faults are over. */
+  /** All faults have been healed. */
   healed = false;
-  /** Told of every decision. */
+  /** Called for every decision of a worker. */
   onDecision: ((host: Host, code: string, record: ReasonRecord) => void) | null = null;
-  /** Decisions by reason code, all hosts together. */
+  /** The number of decisions for each reason code, summed over all hosts. */
   readonly decisions = new Map<string, number>();
   readonly #servers = new Map<string, Server>();
   #branches = 0;
@@ -72,7 +72,7 @@ export class Cluster implements Surroundings {
       this.world,
       {
         noGuarantees,
-        asyncPause: (server) => this.#asyncPause(server),
+        asyncPause: (server) => this.#isExcusedWithSyncOff(server),
         followsFiles: (server) => this.#followsFiles(server),
       },
       (name) => this.#servers.get(name),
@@ -88,7 +88,7 @@ export class Cluster implements Surroundings {
         this.onDecision?.(host, record.code, record);
       },
       workerFailed: (host: Host, error: unknown) =>
-        this.watcher.violate('X1', `worker of ${host.name} broke: ${errorText(error)}`),
+        this.watcher.violate('X1', `the worker of ${host.name} threw an error: ${errorText(error)}`),
     };
     for (let i = 0; i < topology.nodes; i++) {
       const name = canonical(`n${i + 1}`);
@@ -141,7 +141,7 @@ export class Cluster implements Surroundings {
     return server;
   }
 
-  /** Also by an address that it has besides. */
+  /** Finds a server by its name or by an additional address. */
   serverNamed(name: string): Server | undefined {
     return this.#servers.get(this.addresses.get(name) ?? name);
   }
@@ -151,7 +151,7 @@ export class Cluster implements Surroundings {
     return new Branch(this.#branches, tli, parent, forkLsn, writer);
   }
 
-  /** Listeners hear of it when their connection works; nobody relies on it. */
+  /** Delivers a NOTIFY to every listening worker that is connected. No rule relies on the delivery. */
   notify(server: Server): void {
     for (const host of this.hosts) {
       if (host.listensTo !== server.name || !this.network.connected(host, server.machine)) continue;
@@ -159,7 +159,7 @@ export class Cluster implements Surroundings {
     }
   }
 
-  /** Registered nodes and witnesses, servers up, workers started one after another. */
+  /** Starts the servers, registers the nodes and witnesses, and starts the workers at random times. */
   start(voterCount = this.hosts.length): void {
     const nodes = this.hosts.map((host, i) => voterOf(host.name, 'node', i + 1));
     const witnesses = this.witnesses.map((server, i) => witnessOf(server, 100 + i));
@@ -182,7 +182,7 @@ export class Cluster implements Surroundings {
     };
     const registry = shapedRow(row);
     this.hosts[0]?.server.writeRow(registry);
-    // No witness becomes a voter before it has the row (I23).
+    // A witness becomes a voter only after it has stored the cluster state (I23).
     for (const [i, { identity }] of witnesses.entries())
       this.witnesses[i]?.kept.set(identity?.token ?? '', { registry, ballot: 0 });
     for (const host of this.hosts) {
@@ -205,26 +205,26 @@ export class Cluster implements Surroundings {
     this.#writers.get(server)?.wake();
   }
 
-  /** A fault is in force, or the cluster comes to rest after one. */
+  /** Makes clients write more often, during a fault and the recovery from it. */
   hurry(forMs: number): void {
     this.#busyUntil = Math.max(this.#busyUntil, this.world.now + forMs);
   }
 
-  /** Around faults and decisions: what goes wrong goes wrong within milliseconds. */
+  /** Makes clients write at their highest rate. Races around faults and decisions last only milliseconds. */
   watchClosely(forMs: number): void {
-    const wasHot = this.world.now < this.#hotUntil;
-    this.#hotUntil = Math.max(this.#hotUntil, this.world.now + forMs);
-    if (wasHot) return;
+    const wasBusiest = this.world.now < this.#busiestUntil;
+    this.#busiestUntil = Math.max(this.#busiestUntil, this.world.now + forMs);
+    if (wasBusiest) return;
     for (const writer of this.#writers.values()) writer.wake();
   }
 
   #writePauseMs(): number {
     const { now } = this.world;
-    if (now < this.#hotUntil) return 300;
+    if (now < this.#busiestUntil) return 300;
     return now < this.#busyUntil ? 2000 : 8000;
   }
 
-  /** Servers that take writes right now. */
+  /** The hosts whose servers accept writes right now. */
   get writable(): readonly Host[] {
     return this.hosts.filter((host) => host.server.writable);
   }
@@ -233,27 +233,31 @@ export class Cluster implements Surroundings {
     return this.watcher.established?.row ?? null;
   }
 
-  #asyncPause(server: Server): boolean {
+  #isExcusedWithSyncOff(server: Server): boolean {
     const row = server.row;
     const host = this.hosts.find((candidate) => candidate.server === server);
     if (row === null || host === undefined || row.syncWished > 0) return false;
     const { now } = this.world;
     const { leaseTtlMs } = this.topology.settings;
     const isIdle = host.worker === null || host.stalled;
-    // What was in the pipe of a machine that goes on is out before anybody on it acts. When its monotonic clock stood
-    // still its guard comes late by what was lost; a worker that ran before notices that by wall time.
-    const knowsNoPause = isIdle || host.workerSince >= host.awakeAt;
-    if (now - host.awakeAt < (knowsNoPause && host.lostMs > 0 ? 2 * leaseTtlMs : 1000)) return true;
-    // Frozen together with its worker, which ends it as soon as it runs.
-    if (now - server.thawedAt < wakingMs && now - host.runningSince < wakingMs) return true;
-    if (this.#isUndecided(host)) return true;
+    // When a suspended machine resumes, commits under way leave before any process on it can act. If its
+    // monotonic clock stood still, the guard is late by the lost time. A worker that ran before the
+    // suspension notices it from the wall clock.
+    const missedSuspension = isIdle || host.workerSince >= host.awakeAt;
+    if (now - host.awakeAt < (missedSuspension && host.lostMs > 0 ? 2 * leaseTtlMs : 1000)) return true;
+    // The server hung together with its worker, which kills it as soon as it runs again.
+    if (now - server.thawedAt < killAfterHangMs && now - host.runningSince < killAfterHangMs) return true;
+    if (this.#isClaimOpen(host)) return true;
     if (host.guard.armed) return false;
     const isUnattended = isIdle || now - host.runningSince < 2 * leaseTtlMs;
-    // The guard was killed too, or stood down by a clean stop; or the server was started by somebody else meanwhile.
+    // The guard was killed too, a clean stop disarmed it, or somebody else has started the server since.
     return isUnattended && (host.unguarded || server.bornAt > host.unattendedSince);
   }
 
-  /** PostgreSQL alone keeps it from another history with the same timeline number until its worker has pointed it elsewhere. */
+  /**
+   * Whether no worker could re-point this standby yet. Until then, only PostgreSQL keeps it from following
+   * another history with the same timeline number.
+   */
   #followsFiles(server: Server): boolean {
     const source = this.serverNamed(server.recovery.receiver?.host ?? '');
     if (this.hadStorm && source !== undefined && source.bornAt > server.recovery.pointedAt) return true;
@@ -263,13 +267,14 @@ export class Cluster implements Surroundings {
   }
 
   /**
-   * The server was there before its worker, or that began beside a server that was down and knew no cluster, or beside one that had
-   * neither worker nor guard. Its claim is decided T later at the latest, by its guard if by nobody else.
+   * Whether the worker's first claim is still open. This applies if the server ran before its worker, if the
+   * worker started while the server was down, or if the server had neither worker nor guard. The claim is
+   * decided within T, by the guard if by nothing else.
    */
-  #isUndecided({ server, clock, attendedAt, awaitedIncarnation, leaseAt }: Host): boolean {
+  #isClaimOpen({ server, clock, attendedAt, awaitedIncarnation, leaseAt }: Host): boolean {
     const { keepaliveTimeMs, keepaliveCount, leaseTtlMs } = this.topology.settings;
     const boundMs = (keepaliveTimeMs * keepaliveCount + leaseTtlMs * 0.05) / clock.rate + 200;
-    // A frozen server cannot be claimed for, and acknowledges nothing.
+    // A worker cannot claim for a hung server, and a hung server acknowledges nothing.
     const isAwaited = awaitedIncarnation === server.incarnation;
     const since = Math.max(isAwaited ? server.bornAt : attendedAt, server.thawedAt);
     if (!isAwaited && attendedAt <= server.bornAt) return false;
@@ -282,7 +287,7 @@ export function voterOf(name: string, kind: Voter['kind'], seqno: number): Voter
   return { name, kind, conninfo, database: 'app', seqno };
 }
 
-/** That very server, as add_witness finds it. */
+/** The voter entry that add_witness would store for this server, with its identity. */
 export function witnessOf(server: Server, seqno: number): Voter {
   const { name, systemIdentifier, address, branch } = server;
   const identity = { token: `${name} ${seqno}`, systemIdentifier, timeline: branch.tli, address };

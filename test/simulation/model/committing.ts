@@ -1,4 +1,4 @@
-/** Commits of workers on a modelled server. */
+/** The commits of workers on a modelled server. */
 import { holdNames, type LinkFailure } from '../../../src/core/model/types.js';
 import { namesOf } from './configuration.js';
 import type { Server } from './server.js';
@@ -13,12 +13,13 @@ export class StatementFailure extends Error {
 }
 
 /**
- * Commits that notify run one after the other, those that wait for standbys included (P29). So the registry is written without NOTIFY under
- * hold, and when it sees one wait.
+ * Whether a write to the registry sends NOTIFY. Commits that notify run one at a time, including their wait
+ * for standbys (P29). A worker therefore omits NOTIFY under the commit hold, and when it sees such a commit
+ * wait.
  */
 export function notifies({ server, configuration }: Session): boolean {
-  const isKept = namesOf(configuration) !== holdNames && !isNotifierWaiting(server);
-  return server.kind === 'node' && (isKept || server.alwaysNotifies);
+  const mayNotify = namesOf(configuration) !== holdNames && !isNotifierWaiting(server);
+  return server.kind === 'node' && (mayNotify || server.alwaysNotifies);
 }
 
 function isNotifierWaiting({ clientsNotify, waiters }: Server): boolean {
@@ -26,8 +27,8 @@ function isNotifierWaiting({ clientsNotify, waiters }: Server): boolean {
 }
 
 /**
- * Once it flushes, a COMMIT goes on though its client is gone, and the locks of its session stay until then (P30): the end of the session
- * waits for it. The row is locked meanwhile.
+ * Commits a change. A COMMIT that has begun to flush continues after its client is gone, and the session
+ * keeps its locks until it ends (P30). The row stays locked during the flush.
  */
 export function* commit<T>(
   session: Session,
@@ -37,7 +38,7 @@ export function* commit<T>(
 ): Generator<number | null, T> {
   const { server } = session;
   const { world } = server.around;
-  // As src/postgres/voter-sessions.ts has it: two tries within the deadline of the command.
+  // As in src/postgres/voter-sessions.ts, two attempts fit into the deadline of the command.
   const until = world.now + Math.min(2000, leaseTtlMs / 3);
   for (; server.committing !== null || (isNotifying && isNotifierWaiting(server)); yield 5)
     if (world.now >= until) throw new StatementFailure('speaks', 'canceling statement due to lock timeout');

@@ -1,12 +1,12 @@
-/** Configuration files of a modelled server and what its processes read from them. Each process keeps its own copy. */
+/** The configuration files of a modelled server. Each process keeps its own copy of what it has read. */
 import { parseConninfo } from '../../../src/core/formats/conninfo.js';
 import { isSameName, parseStandbyNames } from '../../../src/core/formats/standby-names.js';
 
-/** postgresql.conf and postgresql.auto.conf as one immutable value; a change makes a new one. */
+/** postgresql.conf and postgresql.auto.conf as one immutable value. */
 export interface Configuration {
-  /** synchronous_standby_names of the user's own file. */
+  /** The synchronous_standby_names in postgresql.conf. */
   readonly userNames: string;
-  /** The same by ALTER SYSTEM; null = not set there. */
+  /** The synchronous_standby_names set by ALTER SYSTEM, or null if there is none. */
   readonly autoNames: string | null;
   readonly primaryConninfo: string;
   readonly shortRetry: boolean;
@@ -40,7 +40,7 @@ export function syncSetting(text: string): SyncSetting {
   return setting;
 }
 
-/** SyncRepGetStandbyPriority: the place in the list; every name of a quorum has 1. */
+/** As SyncRepGetStandbyPriority: the position in the list, 1 for every name of a quorum, or 0 if absent. */
 export function priorityOf(setting: SyncSetting, name: string): number {
   const place = setting.names.findIndex((candidate) => candidate === '*' || isSameName(candidate, name));
   if (place < 0) return 0;
@@ -50,8 +50,8 @@ export function priorityOf(setting: SyncSetting, name: string): number {
 const texts = new Map<string, string>();
 
 /**
- * The same text is the same object: everything that is looked up by name or conninfo is found by its address. As the key of an
- * object it is one that V8 never compares letter by letter.
+ * Interns a string, so that look-ups by name or conninfo compare addresses. V8 never compares a string that
+ * is an object key character by character.
  */
 export function canonical(text: string): string {
   const known = texts.get(text);

@@ -1,4 +1,4 @@
-/** Processes of a server: what they do later, that they can be frozen, that a new start knows nothing of an old one. */
+/** The processes of a server: timers, messages and hangs. A restart discards everything that was pending. */
 import { ServerClock } from './server-clock.js';
 import type { World } from './world.js';
 
@@ -6,10 +6,10 @@ export abstract class Execution {
   readonly name: string;
   readonly world: World;
   readonly clock: ServerClock;
-  /** Which start of the server this is. */
+  /** Changes whenever the server starts or goes down. */
   incarnation = 0;
   frozen = false;
-  /** When it last went on after a freeze. */
+  /** When the server last resumed after a hang. */
   thawedAt = Number.NEGATIVE_INFINITY;
   #backlog: { readonly isTimer: boolean; readonly action: () => void }[] = [];
 
@@ -23,14 +23,14 @@ export abstract class Execution {
     this.world.say(`${this.name} pg`, what);
   }
 
-  /** Every process is gone. */
+  /** Discards all pending work, because every process is gone. */
   protected forget(): void {
     this.incarnation += 1;
     this.frozen = false;
     this.#backlog = [];
   }
 
-  /** Something a process of this incarnation does later; a frozen server does it when it goes on. */
+  /** Schedules an action of this incarnation. A hung server runs it when it resumes. */
   at(when: number, action: () => void): void {
     const { incarnation } = this;
     const run = () => {
@@ -45,7 +45,7 @@ export abstract class Execution {
     this.at(this.world.now + ms, action);
   }
 
-  /** A message for one of this server's processes. */
+  /** Delivers a message to one of this server's processes. */
   receiveMessage(action: () => void): void {
     if (this.frozen) {
       const { incarnation } = this;
@@ -59,17 +59,17 @@ export abstract class Execution {
   freeze(): void {
     if (this.frozen) return;
     this.frozen = true;
-    this.say('frozen');
+    this.say('hangs');
   }
 
   thaw(): void {
     if (!this.frozen) return;
     this.frozen = false;
     this.thawedAt = this.world.now;
-    this.say('goes on');
+    this.say('resumes');
     const backlog = this.#backlog;
     this.#backlog = [];
-    // Messages of one connection stay in order; whether timers or sockets come first is anybody's guess.
+    // Messages stay in order. Whether timers or sockets are served first is random.
     const timersFirst = this.world.random.chance(0.5);
     for (const { isTimer, action } of backlog)
       this.world.after(isTimer === timersFirst ? 0.01 : 0.02, action);

@@ -1,6 +1,6 @@
 /**
- * The guard of a host (src/process/guard.ts and guard-link.ts): a process of its own that ends the server at its deadline.
- * It survives the worker, dies with the machine, sleeps with it, and can be killed.
+ * The model of src/process/guard.ts and guard-link.ts. The guard is a separate process that kills the server
+ * at a deadline. It survives its worker, stops and resumes with the machine, and can be killed.
  */
 import type { GuardOrder } from '../../../src/core/guard-deadline.js';
 import { holdNames } from '../../../src/core/model/types.js';
@@ -10,39 +10,39 @@ import { markFenced } from './own-server.js';
 
 type Order = Exclude<GuardOrder, { readonly kind: 'unchanged' }>;
 
-/** A worker starts its guard at most so often. */
+/** The minimum interval between two starts of the guard by one worker. */
 const startBoundMs = 5000;
 const retryMs = 250;
-/** Without a worker and without an order it leaves. */
-const leaveMs = 1000;
+/** A guard without a worker and without a deadline exits after this time. */
+const idleExitMs = 1000;
 
 export class GuardModel {
   readonly #host: Host;
-  /** The process runs. */
+  /** Whether the process is running. */
   alive = false;
   #order: Order = { kind: 'stand-down' };
   #link: GuardLinkModel | null = null;
-  #ending = false;
-  /** Spawned and not yet running; null = nothing is on its way. */
+  #killing = false;
+  /** Identifies a process that was spawned and does not run yet. Null if there is none. */
   #spawned: object | null = null;
-  #lookAt = Number.POSITIVE_INFINITY;
+  #checkAt = Number.POSITIVE_INFINITY;
 
   constructor(host: Host) {
     this.#host = host;
   }
 
-  /** It will end the server unless it hears something else. */
+  /** Whether the guard will kill the server unless it gets a new order. */
   get armed(): boolean {
     return this.alive && this.#order.kind === 'end-at';
   }
 
-  /** True time of the end it was told; Infinity = none. */
+  /** The deadline in true time, or Infinity if there is none. */
   get endsAt(): number {
     const order = this.#order;
     return this.alive && order.kind === 'end-at' ? this.#host.clock.trueTimeOf(order.at) : Infinity;
   }
 
-  /** A worker that starts finds the guard of the one before, with what that one said last. */
+  /** Connects a new worker. It inherits the previous worker's guard, with its last order. */
   newLink(): Guard {
     this.#link = new GuardLinkModel(this.#host, this);
     return this.#link;
@@ -54,10 +54,10 @@ export class GuardModel {
 
   workerGone(): void {
     this.#link = null;
-    this.leaveIfIdle();
+    this.exitIfIdle();
   }
 
-  /** A process of its own from now on, with its first order on its input: it gets that also if its worker dies at once. */
+  /** Spawns the guard with its first order on stdin. The order arrives even if the worker dies at once. */
   spawn(order: Order): void {
     const { world } = this.#host;
     const spawned = {};
@@ -68,37 +68,37 @@ export class GuardModel {
         this.#spawned = null;
         this.start();
         this.tell(order);
-        this.#link?.met();
+        this.#link?.connected();
       }),
     );
   }
 
   start(): void {
     this.alive = true;
-    this.#ending = false;
+    this.#killing = false;
     this.#order = { kind: 'stand-down' };
   }
 
-  /** kill -9, or the machine lost power. */
+  /** The guard gets SIGKILL, or the machine loses power. */
   die(): void {
     if (!this.alive && this.#spawned === null) return;
     this.alive = false;
     this.#spawned = null;
     this.#host.unguarded = true;
-    this.#host.world.say(this.#host.name, 'guard is gone');
+    this.#host.world.say(this.#host.name, 'guard dies');
     this.#link?.lost();
   }
 
   tell(order: Order): void {
-    if (!this.alive || this.#ending) return;
+    if (!this.alive || this.#killing) return;
     this.#order = this.#earlier(order);
     if (this.#order.kind === 'end-at') {
       this.#host.unguarded = false;
       this.#watch(this.#order.at);
-    } else this.leaveIfIdle();
+    } else this.exitIfIdle();
   }
 
-  /** Only a proven lease moves the end back. */
+  /** Only a proven lease may postpone the deadline. */
   #earlier(order: Order): Order {
     const before = this.#order;
     if (order.kind !== 'end-at' || before.kind !== 'end-at' || order.proven || before.at > order.at)
@@ -106,43 +106,45 @@ export class GuardModel {
     return { ...order, at: before.at };
   }
 
-  leaveIfIdle(): void {
+  exitIfIdle(): void {
     const { world } = this.#host;
-    world.after(leaveMs, () => {
-      if (this.#link === null && this.#order.kind === 'stand-down' && !this.#ending) this.alive = false;
+    world.after(idleExitMs, () => {
+      if (this.#link === null && this.#order.kind === 'stand-down' && !this.#killing) this.alive = false;
     });
   }
 
-  /** One look at a time: deadlines move on with every renewal. */
+  /** Keeps one timer pending at a time, because every renewal moves the deadline. */
   #watch(at: number): void {
     const { world, clock } = this.#host;
     const trueAt = Number.isFinite(at) ? Math.max(world.now, clock.trueTimeOf(at)) : world.now;
-    if (this.#lookAt <= trueAt) return;
-    this.#lookAt = trueAt;
-    world.at(trueAt, () => this.#look(trueAt));
+    if (this.#checkAt <= trueAt) return;
+    this.#checkAt = trueAt;
+    world.at(trueAt, () => this.#checkDeadline(trueAt));
   }
 
-  #look(scheduled: number): void {
-    if (this.#lookAt !== scheduled) return;
-    this.#lookAt = Number.POSITIVE_INFINITY;
+  #checkDeadline(scheduled: number): void {
+    if (this.#checkAt !== scheduled) return;
+    this.#checkAt = Number.POSITIVE_INFINITY;
     this.#host.whenAwake(() => {
       const order = this.#order;
-      if (!this.alive || this.#ending || order.kind !== 'end-at') return;
+      if (!this.alive || this.#killing || order.kind !== 'end-at') return;
       if (this.#host.clock.monotonicMs() < order.at - 0.01) return this.#watch(order.at);
-      this.#endServer(order.syncWished);
+      this.#killServer(order.syncWished);
     });
   }
 
-  /** The end first, whatever the disk says; processes are killed, which a frozen server does not survive either. */
-  #endServer(syncWished: boolean): void {
+  /**
+   * Kills the server before it completes the fence, whatever the state of the disk. A hung server dies too.
+   */
+  #killServer(syncWished: boolean): void {
     const { server, world } = this.#host;
-    this.#ending = true;
-    server.say('is ended by its guard');
+    this.#killing = true;
+    server.say('is killed by its guard');
     server.standbySignal = true;
     world.after(world.random.tail(5, 100), () =>
       this.#host.whenAwake(() => {
         if (!this.alive) return;
-        server.crash('ended by its guard');
+        server.crash('killed by its guard');
         markFenced(server, syncWished ? holdNames : null);
         this.alive = false;
         this.#link?.lost();
@@ -151,11 +153,13 @@ export class GuardModel {
   }
 }
 
-/** The worker's side: starts the guard when there is something to guard, and again when it is gone. */
+/**
+ * The worker's side of the guard. Starts the guard when there is a deadline, and restarts it when it dies.
+ */
 class GuardLinkModel implements Guard {
   readonly #host: Host;
   readonly #guard: GuardModel;
-  /** Null before the first order: a guard of the worker before may still have one of its own. */
+  /** Null before the first order. The previous worker's guard may still have an order of its own. */
   #last: Order | null = null;
   #startedAt = Number.NEGATIVE_INFINITY;
   #starting = false;
@@ -174,13 +178,13 @@ class GuardLinkModel implements Guard {
     else if (order.kind === 'end-at') this.lost();
   }
 
-  /** A clean stop takes the guard along, unless its server stays guarded without a worker. */
+  /** A clean stop of the worker disarms the guard, unless the server must stay guarded without a worker. */
   end(stays: boolean): Promise<void> {
     if (!stays) this.#guard.tell({ kind: 'stand-down' });
     return Promise.resolve();
   }
 
-  /** No guard: one is started and told what was said last. */
+  /** Starts a guard, because none is running, and sends it the last order. */
   lost(): void {
     if (this.#starting || this.#last === null || this.#last.kind === 'stand-down') return;
     const { world } = this.#host;
@@ -198,8 +202,8 @@ class GuardLinkModel implements Guard {
     );
   }
 
-  /** What was said since it was spawned. */
-  met(): void {
+  /** Sends the guard the last order, which may have changed since it was spawned. */
+  connected(): void {
     if (this.#last !== null) this.#guard.tell(this.#last);
   }
 }

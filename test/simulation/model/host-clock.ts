@@ -1,10 +1,12 @@
-/** The clock of one machine: runs a little fast or slow, its wall time may jump, a sleep may stop its monotonic time. */
+/**
+ * The clock of one machine. It drifts, its wall time can jump, and a suspension can stop its monotonic time.
+ */
 import type { Clock } from '../../../src/ports.js';
 import type { World } from './world.js';
 
 export class HostClock implements Clock {
   readonly #world: World;
-  /** Runs what is due in the worker's event loop. */
+  /** Runs a due callback in the worker's event loop. */
   readonly #run: (action: () => void) => void;
   /** monotonic = base + rate * true time; wall = monotonic + offset. */
   rate = 1;
@@ -12,7 +14,7 @@ export class HostClock implements Clock {
   #wallOffset = 1.7e12;
   #wake: { readonly at: number; readonly callback: () => void } | null = null;
   #scheduledAt = Number.POSITIVE_INFINITY;
-  readonly #due = () => this.#look();
+  readonly #due = () => this.#check();
   readonly #cancel = () => {
     this.#wake = null;
   };
@@ -31,7 +33,7 @@ export class HostClock implements Clock {
     return this.#wallOffset + this.monotonicMs();
   }
 
-  /** When this clock will show `monotonicMs`, if the machine does not sleep before. */
+  /** The true time at which this clock will show `monotonicMs`, unless the machine is suspended before. */
   trueTimeOf(monotonicMs: number): number {
     return (monotonicMs - this.#base) / this.rate;
   }
@@ -40,7 +42,7 @@ export class HostClock implements Clock {
     this.#wallOffset += ms;
   }
 
-  /** The machine slept: nothing ran, monotonic time stood still, wall time went on. */
+  /** Accounts for a suspension, during which monotonic time stood still and wall time advanced. */
   loseMonotonic(ms: number): void {
     this.#base -= ms * this.rate;
     this.#wallOffset += ms * this.rate;
@@ -48,37 +50,37 @@ export class HostClock implements Clock {
 
   wakeAt(atMs: number, callback: () => void): () => void {
     const jittered = (atMs - this.#base) / this.rate + this.#world.random.unit();
-    // Timers are set anew with nearly every event: a look that is due within the next ms serves for this one too.
+    // Nearly every event resets the timer. A check that is due within the next millisecond is reused.
     const isNear = this.#scheduledAt > jittered && this.#scheduledAt < jittered + 1;
     const at = isNear ? this.#scheduledAt : jittered;
     this.#wake = { at, callback };
     this.#schedule(at);
-    // A worker has one timer: it cancels the last one it set.
+    // A worker has only one timer, so it always cancels the last one that it set.
     return this.#cancel;
   }
 
-  /** The process is gone, and its timers. */
+  /** Drops the timer of a process that has ended. */
   forget(): void {
     this.#wake = null;
     this.#scheduledAt = Number.POSITIVE_INFINITY;
   }
 
-  /** The process goes on after a stop: a timer that is due meanwhile fires soon. */
+  /** The process resumes after SIGSTOP. A timer that became due in the meantime fires soon. */
   resume(): void {
     if (this.#wake === null) return;
     this.#scheduledAt = Number.POSITIVE_INFINITY;
     this.#schedule(this.#world.now + (this.#world.random.chance(0.5) ? 0 : 0.02));
   }
 
-  /** One pending look at a time: timers are set anew with nearly every event. */
+  /** Keeps one check pending at a time, because nearly every event resets the timer. */
   #schedule(at: number): void {
     if (this.#scheduledAt <= at) return;
     this.#scheduledAt = at;
     this.#world.at(at, this.#due);
   }
 
-  /** Looks that were overtaken by an earlier one find another time than their own. */
-  #look(): void {
+  /** Fires the timer if it is due. A check that an earlier one has superseded does nothing. */
+  #check(): void {
     const { now } = this.#world;
     if (this.#scheduledAt > now) return;
     this.#scheduledAt = Number.POSITIVE_INFINITY;

@@ -1,6 +1,7 @@
 /**
- * A host: one machine, its server, its worker process. The production worker and core run here unchanged, through ports
- * over the modelled servers. The worker can crash, stall and restart; clocks drift and jump; a machine loses power.
+ * A host is one machine with its server and its worker. The real worker and core run here unchanged, on ports
+ * that lead to the modelled servers. The worker can crash, stall and restart. Clocks drift and jump, and the
+ * machine can lose power.
  */
 import type { KeeperEvent } from '../../../src/core/model/events.js';
 import { type ReasonRecord, sentence } from '../../../src/core/model/reasons.js';
@@ -20,7 +21,7 @@ import type { World } from './world.js';
 
 export type WorkerClass = typeof Worker;
 
-/** A rule that the adapters carry, missing. */
+/** A mutation of an adapter: one of the rules that the adapters enforce is missing. */
 export type Mistake =
   | 'statements-apart'
   | 'signal-last'
@@ -55,43 +56,46 @@ export class Host implements Machine {
   settings: CoreSettings;
   worker: Worker | null = null;
   state = '';
-  /** Which start of the worker this is; answers for an earlier one reach nobody. */
+  /** Changes whenever the worker starts or ends. Answers for an earlier generation are dropped. */
   generation = 0;
   stalled = false;
-  /** True time since which the worker has been running without a pause. */
+  /** The true time since which the worker has run without a stall. */
   runningSince = 0;
-  /** Since when the present worker is there. */
+  /** When the current worker started. */
   workerSince = 0;
-  /** When the last worker went or was stopped. */
+  /** When a worker last ended or stalled. */
   unattendedSince = Number.NEGATIVE_INFINITY;
-  /** When the first worker started beside the server that runs now, if that was there before. */
+  /** When the first worker started beside the running server, if the server ran before it. */
   attendedAt = 0;
-  /** When a worker here last started the server. */
+  /** When a worker on this host last started the server. */
   startedServerAt = Number.NEGATIVE_INFINITY;
-  /** A fault: so many tries of its worker to end the server leave it running. */
+  /** Fault: this many attempts of the worker to kill the server fail. */
   failsToRetire = 0;
-  /** The start of the server that the present worker waits for: before it that worker knows no cluster. 0 = it found a server. */
+  /**
+   * The server incarnation that the worker waits for, without knowing the cluster. 0 if the server was
+   * running.
+   */
   awaitedIncarnation = 0;
-  /** When a worker here last spoke for a lease. */
+  /** When a worker on this host last reported a proven lease to its guard. */
   leaseAt = Number.NEGATIVE_INFINITY;
-  /** The guard was taken away, by a fault or by a clean stop of the worker. */
+  /** A fault or a clean stop of the worker has removed the guard. */
   unguarded = false;
-  /** Mistakes in what carries the core's decisions out: plays without a rule of that side. */
+  /** The adapter mutations in force on this host. */
   readonly mistakes = new Set<Mistake>();
-  /** Does fencing_command succeed? */
+  /** Whether fencing_command succeeds. */
   hookWorks = true;
-  /** How long it takes; null = as it comes. */
+  /** How long fencing_command takes. Null means a random time. */
   hookMs: number | null = null;
-  /** How long a fresh copy takes; null = as the seed says. */
+  /** How long a fresh copy takes. Null means a random time. */
   copyMs: number | null = null;
-  /** On that server its tries for the vote fail after the lock is taken. */
+  /** Fault: on this server, `try-vote` fails after it has taken the lock. */
   triesFailOn: string | null = null;
   listensTo: string | null = null;
-  /** The node name of its next worker, where that is not the name of the host. */
+  /** The node name of the next worker, if it differs from the host name. */
   goesBy: string | null = null;
   readonly clock: HostClock;
   readonly guard: GuardModel;
-  /** The machine went on after a pause: when, and how much monotonic time it lost. */
+  /** When the machine last resumed from a suspension. `lostMs` is the monotonic time that it lost. */
   awakeAt = Number.NEGATIVE_INFINITY;
   lostMs = 0;
   #backlog: { readonly action: () => void; readonly source: Source }[] = [];
@@ -122,7 +126,7 @@ export class Host implements Machine {
     return this.worker === null ? undefined : this.settings.leaseTtlMs;
   }
 
-  /** Something for the worker's event loop. A stalled process finds it when it goes on. */
+  /** Runs an action in the worker's event loop. A stalled worker runs it when it resumes. */
   run(action: () => void, source: Source = 'socket'): void {
     if (this.worker === null) return;
     if (this.stalled) {
@@ -212,15 +216,15 @@ export class Host implements Machine {
     );
   }
 
-  /** A notification from the master's registry. */
+  /** Delivers a notification from the master's registry. */
   hint(): void {
     this.run(() => this.worker?.hint());
   }
 
-  /** kill -9: the kernel closes its sockets, so its votes are free at once. */
+  /** SIGKILL. The kernel closes the worker's sockets, so its votes are free at once. */
   killWorker(): void {
     if (this.worker === null) return;
-    this.world.say(this.name, 'worker is gone');
+    this.world.say(this.name, 'worker exits');
     this.#forgetWorker();
     this.#sessions?.closeAll();
   }
@@ -254,10 +258,12 @@ export class Host implements Machine {
     this.unattendedSince = this.world.now;
   }
 
-  /** Node runs an overdue timer first after SIGSTOP, and reads its sockets first where it was held up within a timer. */
+  /**
+   * After SIGSTOP, Node.js runs an overdue timer first. After a stall inside a timer, it reads sockets first.
+   */
   resumeWorker(socketsFirst = false): void {
     if (!this.stalled) return;
-    this.world.say(this.name, 'worker goes on');
+    this.world.say(this.name, 'worker resumes');
     this.stalled = false;
     this.runningSince = this.world.now;
     const backlog = this.#backlog;
@@ -271,7 +277,7 @@ export class Host implements Machine {
     this.clock.resume();
   }
 
-  /** What is done to a paused machine happens when it goes on. */
+  /** Runs an action now, or when the suspended machine resumes. */
   whenAwake(action: () => void): void {
     if (this.paused) this.#onAwake.push(action);
     else action();
@@ -283,7 +289,7 @@ export class Host implements Machine {
     this.stallWorker();
   }
 
-  /** Whether monotonic time went on meanwhile is the hypervisor's business. */
+  /** Resumes the machine. It depends on the hypervisor whether monotonic time has advanced. */
   unpause(lostMs: number): void {
     if (!this.paused) return;
     this.paused = false;
@@ -297,7 +303,7 @@ export class Host implements Machine {
     for (const action of waiting) action();
   }
 
-  /** Power off: nobody is told anything. */
+  /** Cuts the power. No peer is notified. */
   powerOff(): void {
     if (!this.powered) return;
     this.world.say(this.name, 'loses power');

@@ -1,25 +1,25 @@
 /**
- * Hosts and what lies between them: one-way and two-way cuts, delay, loss, refused against silent. A connection keeps
- * order in each direction and sends again what a cut swallowed, as TCP does: a statement may arrive long after its sender
- * gave up on it.
+ * The network: one-way and two-way cuts, delay and loss. A cut drops packets or rejects them. Like TCP, a
+ * connection keeps the order in each direction and retransmits what was dropped. A statement can therefore
+ * arrive long after its sender has given up.
  */
 import type { LinkFailure } from '../../../src/core/model/types.js';
 import type { World } from './world.js';
 
-/** A machine (or a network namespace): has an address, can lose power. */
+/** A machine or network namespace. It has an address and can lose power. */
 export interface Machine {
   readonly name: string;
   readonly index: number;
   powered: boolean;
-  /** The hypervisor has stopped it. */
+  /** The hypervisor has suspended the machine. */
   paused: boolean;
-  /** What its worker shows on its server. */
+  /** The lease_ttl that the worker publishes on its server. */
   readonly shownLeaseTtlMs?: number | undefined;
 }
 
 export type Path = 'up' | 'drop' | 'reject';
 
-/** How the other end of a connection went away. */
+/** How the peer ended a connection. */
 export type Ending = 'closed' | 'reset';
 
 export class Network {
@@ -27,9 +27,9 @@ export class Network {
   readonly #paths: Path[][] = [];
   readonly #slow: number[][] = [];
   readonly #waiting = new Set<Connection>();
-  /** Usual one-way delay between machines, ms. */
+  /** The typical one-way delay between machines, in ms. */
   readonly latencyMs: number;
-  /** Share of messages that need to be sent again. */
+  /** The fraction of messages that need a retransmission. */
   lossShare = 0;
 
   constructor(world: World, machines: number, latencyMs: number) {
@@ -66,7 +66,7 @@ export class Network {
     return ms;
   }
 
-  /** Both directions open and both machines on. */
+  /** Whether both machines are on and the path is open in both directions. */
   connected(a: Machine, b: Machine): boolean {
     return a.powered && b.powered && this.path(a, b) === 'up' && this.path(b, a) === 'up';
   }
@@ -75,9 +75,11 @@ export class Network {
     this.#waiting.add(connection);
   }
 
-  /** Paths or machines came back: what waited is sent again when its retransmission timer fires. */
+  /**
+   * Called when a path or machine is back. Queued messages are sent when their retransmission timer fires.
+   */
   retransmit(): void {
-    for (const connection of this.#waiting) connection.scheduleAgain();
+    for (const connection of this.#waiting) connection.scheduleRetransmission();
   }
 
   done(connection: Connection): void {
@@ -85,25 +87,25 @@ export class Network {
   }
 }
 
-/** The kernel's least time to send again. */
+/** The kernel's minimum retransmission timeout. */
 const firstRetryMs = 200;
 
 export class Connection {
   readonly #network: Network;
   readonly ends: readonly [Machine, Machine];
-  /** What the server said before it ended the session. */
+  /** The FATAL error that the server sent before it ended the session. */
   fatal: LinkFailure | null = null;
-  /** Is the process at that end still holding its socket? */
+  /** For each end, whether its process still holds the socket. */
   readonly open: [boolean, boolean] = [true, true];
   readonly onEnd: [((how: Ending) => void) | null, ((how: Ending) => void) | null] = [null, null];
   readonly #last: [number, number] = [0, 0];
   readonly #queue: [(() => void)[], (() => void)[]] = [[], []];
   readonly #since: [number, number] = [0, 0];
   readonly #scheduled: [boolean, boolean] = [false, false];
-  /** The client has sent something since it last heard from the server. */
-  #asked = false;
-  /** What is on its way: order is kept, so each arrival is that of the oldest. */
-  readonly #flight: [(() => void)[], (() => void)[]] = [[], []];
+  /** The client has sent a request since the server's last message. */
+  #awaitsAnswer = false;
+  /** Messages in flight. Order is kept, so the oldest one always arrives next. */
+  readonly #inFlight: [(() => void)[], (() => void)[]] = [[], []];
   readonly #arrivals: [() => void, () => void] = [() => this.#arrive(0), () => this.#arrive(1)];
 
   constructor(network: Network, from: Machine, to: Machine) {
@@ -111,14 +113,14 @@ export class Connection {
     this.ends = [from, to];
   }
 
-  /** Both ends are there, and nothing that a cut swallowed waits to be sent again. */
+  /** Whether both ends are open and no message waits for a retransmission. */
   get isWhole(): boolean {
     return this.open.every(Boolean) && this.#queue.every((queue) => queue.length === 0);
   }
 
   send(side: 0 | 1, deliver: () => void): void {
     if (!this.open[side]) return;
-    if (side === 0) this.#asked = true;
+    if (side === 0) this.#awaitsAnswer = true;
     this.#transmit(side, deliver);
   }
 
@@ -128,22 +130,22 @@ export class Connection {
     const to = this.ends[other];
     const path = this.#network.path(from, to);
     if (path === 'drop' || this.#queue[side].length > 0) {
-      this.#keep(side, deliver);
+      this.#enqueue(side, deliver);
       return;
     }
     if (path === 'reject') {
       this.#reset(side);
-      if (side === 1 && this.#asked) this.#sendRequestAgain();
+      if (side === 1 && this.#awaitsAnswer) this.#sendRequestAgain();
       return;
     }
     const { world } = this.#network;
     const at = Math.max(world.now + this.#network.delay(from, to), this.#last[side]);
     this.#last[side] = at;
-    this.#flight[side].push(deliver);
+    this.#inFlight[side].push(deliver);
     world.at(at, this.#arrivals[side]);
   }
 
-  #keep(side: 0 | 1, deliver: () => void): void {
+  #enqueue(side: 0 | 1, deliver: () => void): void {
     const queue = this.#queue[side];
     if (queue.length === 0) this.#since[side] = this.#network.world.now;
     queue.push(deliver);
@@ -152,34 +154,36 @@ export class Connection {
 
   #arrive(side: 0 | 1): void {
     const other = side === 0 ? 1 : 0;
-    const deliver = this.#flight[side].shift();
+    const deliver = this.#inFlight[side].shift();
     if (deliver === undefined) throw new Error('a message arrived that nobody sent');
-    if (side === 1) this.#asked = false;
+    if (side === 1) this.#awaitsAnswer = false;
     if (!this.ends[other].powered) {
-      this.#keep(side, deliver);
+      this.#enqueue(side, deliver);
       return;
     }
     if (this.open[other]) deliver();
     else if (this.open[side]) this.#refuse(side, deliver);
   }
 
-  /** The peer's kernel answers with a reset; where that does not get through the message is sent again. */
+  /**
+   * The peer's kernel answers with a reset. If the reset cannot get through, the message is retransmitted.
+   */
   #refuse(side: 0 | 1, deliver: () => void): void {
     const other = side === 0 ? 1 : 0;
     if (this.#network.path(this.ends[other], this.ends[side]) === 'up') this.#reset(side);
-    else this.#keep(side, deliver);
+    else this.#enqueue(side, deliver);
   }
 
   /**
-   * An answer was rejected on its way, and with it the acknowledgement of the request: the client's kernel sends that
-   * again until it hears that the other end is gone. So a client does not wait for its answer once the path is back.
+   * An answer was rejected, together with the ACK of the request. The client's kernel retransmits the request
+   * until it learns that the peer is gone. So the client does not keep waiting once the path is back.
    */
   #sendRequestAgain(): void {
     if (!this.open[0]) return;
-    this.#keep(0, () => undefined);
+    this.#enqueue(0, () => undefined);
     if (this.#scheduled[0]) return;
     this.#scheduled[0] = true;
-    this.#network.world.after(firstRetryMs, () => this.#again(0));
+    this.#network.world.after(firstRetryMs, () => this.#retransmit(0));
   }
 
   #reset(side: 0 | 1): void {
@@ -195,7 +199,7 @@ export class Connection {
     this.onEnd[side]?.(how);
   }
 
-  /** The process at that end closed its socket or died: what it sent before still goes out, then the end of it. */
+  /** The process at this end closes its socket or dies. What it has already sent is delivered first. */
   close(side: 0 | 1): void {
     if (!this.open[side]) return;
     this.open[side] = false;
@@ -203,14 +207,14 @@ export class Connection {
     this.#transmit(side, () => this.#end(other, 'closed'));
   }
 
-  /** The machine at that end lost power: nothing more comes from there. */
+  /** The machine at this end loses power and sends nothing more. */
   vanish(side: 0 | 1): void {
     this.open[side] = false;
     this.#queue[side] = [];
   }
 
-  /** Retransmission backs off: after a long cut the next try may take as long again. */
-  scheduleAgain(): void {
+  /** Retransmission backs off: after a long cut, the next attempt may take as long as the cut has lasted. */
+  scheduleRetransmission(): void {
     const { world } = this.#network;
     for (const side of [0, 1] as const) {
       const other = side === 0 ? 1 : 0;
@@ -219,12 +223,12 @@ export class Connection {
         continue;
       this.#scheduled[side] = true;
       const waited = Math.min(world.now - this.#since[side], 60_000);
-      world.after(1 + world.random.unit() * waited, () => this.#again(side));
+      world.after(1 + world.random.unit() * waited, () => this.#retransmit(side));
     }
     if (this.#queue[0].length === 0 && this.#queue[1].length === 0) this.#network.done(this);
   }
 
-  #again(side: 0 | 1): void {
+  #retransmit(side: 0 | 1): void {
     this.#scheduled[side] = false;
     const queue = this.#queue[side];
     this.#queue[side] = [];

@@ -1,4 +1,4 @@
-/** The server beside a worker as processes and files, as src/process/own-server.ts drives it. */
+/** The local server as processes and files. This is the model of src/process/own-server.ts. */
 
 import { fencedConninfo } from '../../../src/core/detection/following.js';
 import { ballotOf } from '../../../src/core/history/ballot.js';
@@ -15,7 +15,7 @@ export class OwnServerModel implements OwnServer {
   readonly #host: Host;
   readonly #emit: Emit;
   #gone = false;
-  /** When the server was last stopped for a handover. */
+  /** When the server was last stopped for a switchover. */
   #stoppedAt = 0;
 
   constructor(host: Host, emit: Emit) {
@@ -23,12 +23,14 @@ export class OwnServerModel implements OwnServer {
     this.#emit = emit;
   }
 
-  /** Programs the worker started end with it. */
+  /** The programs that the worker has started end with it. */
   workerGone(): void {
     this.#gone = true;
   }
 
-  /** Later, unless the worker (which does this) is gone; a stalled worker does it when it goes on. */
+  /**
+   * Runs a step of the worker later, unless the worker has ended. A stalled worker runs it when it resumes.
+   */
   #later(ms: number, action: () => void): void {
     const host = this.#host;
     const { generation } = host;
@@ -57,9 +59,13 @@ export class OwnServerModel implements OwnServer {
     this.#later(world.random.tail(30, 300) + server.diesAfterMs, () => {
       if (this.#host.failsToRetire > 0) {
         this.#host.failsToRetire -= 1;
-        return this.#emit({ kind: 'server-retired', ok: false, detail: 'processes of the server are left' });
+        return this.#emit({
+          kind: 'server-retired',
+          ok: false,
+          detail: 'some server processes are still running',
+        });
       }
-      server.crash('ended by its worker');
+      server.crash('killed by its worker');
       this.#later(world.random.tail(5, 100), () => {
         markFenced(server, names);
         if (diverged) server.alterSystem({ diverged });
@@ -76,10 +82,10 @@ export class OwnServerModel implements OwnServer {
     );
   }
 
-  /** A frozen standby holds a clean stop up; after the deadline the server is ended all the same. */
+  /** A hung standby delays a clean stop. After the deadline, the server is killed. */
   stop(deadlineMs: number): void {
     const { server, world, mistakes } = this.#host;
-    const told = (ok: boolean, detail: string) =>
+    const report = (ok: boolean, detail: string) =>
       this.#emit({ kind: 'server-stopped', ok, detail, end: ok ? toLsn(server.end - checkpointSize) : null });
     let over = false;
     const { generation } = this.#host;
@@ -89,13 +95,13 @@ export class OwnServerModel implements OwnServer {
     stopForHandover(server, () => {
       if (over || this.#gone || this.#host.generation !== generation) return;
       over = true;
-      this.#later(world.random.tail(5, 40), () => told(true, ''));
+      this.#later(world.random.tail(5, 40), () => report(true, ''));
     });
     this.#later(deadlineMs, () => {
       if (over) return;
       over = true;
       server.crash('did not stop in time');
-      told(false, 'the server does not stop in time');
+      report(false, 'the server did not stop in time');
     });
   }
 
@@ -106,7 +112,7 @@ export class OwnServerModel implements OwnServer {
       if (as === 'master' && wasStarted && !this.#host.mistakes.has('standby-made-master'))
         return this.#startFailed('somebody else has started the server');
       server.standbySignal = as === 'standby';
-      // pg_ctl restart: a server that runs is stopped first.
+      // As with pg_ctl restart, a running server is stopped first.
       server.stop(() => {
         if (this.#startServer())
           this.#waitUp(() => this.#emit({ kind: 'server-started', ok: true, detail: '' }), 60_000);
@@ -144,13 +150,13 @@ export class OwnServerModel implements OwnServer {
       const outvoted = ballotOf(server.configuration.primaryConninfo) > ballotOf(follow);
       if (outvoted && !this.#host.mistakes.has('rejoin-blind')) {
         this.#startServer();
-        return fail('an election pointed this server elsewhere meanwhile');
+        return fail('an election has re-pointed this server in the meantime');
       }
       const usable = () => upstream.writable && !upstream.frozen && this.#reaches(upstream);
       const startAgain = (detail: string) => {
         server.standbySignal = true;
         server.alterSystem({ primaryConninfo: follow, fenced: false, diverged: false });
-        if (!this.#startServer()) return fail('the server does not start');
+        if (!this.#startServer()) return fail('the server did not start');
         const wait = (leftMs: number) => {
           if (server.life === 'up') this.#emit({ kind: 'server-rejoined', ok: true, detail });
           else if (leftMs <= 0 || server.life === 'down') fail('the server did not come up');
@@ -160,7 +166,7 @@ export class OwnServerModel implements OwnServer {
       };
       const copy = (why: string) => {
         this.#later(this.#host.copyMs ?? world.random.between(1000, 20_000), () => {
-          if (!usable()) return fail('the copy broke off');
+          if (!usable()) return fail('the copy was interrupted');
           server.branch = upstream.branch;
           server.end = upstream.end;
           server.recovery.walFrom = upstream.recovery.walFrom;
@@ -174,31 +180,31 @@ export class OwnServerModel implements OwnServer {
       this.#later(world.random.between(200, 1500), () => {
         if (!usable()) return fail('the source does not answer');
         if (mode !== 'rewind-or-copy') return copy('fresh copy');
-        const believed = commonEndByNumbers(server.branch, server.end, upstream.branch, upstream.end);
-        const same = server.branch.tli === upstream.branch.tli || believed >= server.end;
+        const forkByTimelines = commonEndByNumbers(server.branch, server.end, upstream.branch, upstream.end);
+        const same = server.branch.tli === upstream.branch.tli || forkByTimelines >= server.end;
         if (same) {
           this.#later(500, () => startAgain('nothing to rewind'));
           return;
         }
-        const physical = commonEnd(server.branch, server.end, upstream.branch, upstream.end);
-        if (believed > physical && server.recovery.hasOwnWal)
+        const realFork = commonEnd(server.branch, server.end, upstream.branch, upstream.end);
+        if (forkByTimelines > realFork && server.recovery.hasOwnWal)
           return copy('fresh copy, since pg_rewind failed');
-        if (believed > physical) {
+        if (forkByTimelines > realFork) {
           server.around.watcher.merged(
             server,
-            `pg_rewind of ${server.name} believes in ${believed}, common is ${physical}`,
+            `pg_rewind of ${server.name} assumes that the histories fork at ${forkByTimelines}, but they fork at ${realFork}`,
           );
         }
         server.broken = true;
         this.#later(world.random.between(300, 6000), () => {
-          if (!usable()) return copy('fresh copy, since pg_rewind broke off');
+          if (!usable()) return copy('fresh copy, since pg_rewind was interrupted');
           server.branch = upstream.branch;
           server.end = upstream.end;
           server.recovery.walFrom = upstream.recovery.walFrom;
           server.standbySignal = true;
           server.broken = false;
           server.around.watcher.flushed(server);
-          server.say(`is rewound to ${physical} and filled from ${upstream.name} up to ${server.end}`);
+          server.say(`is rewound to ${realFork} and filled from ${upstream.name} up to ${server.end}`);
           startAgain('rewound with pg_rewind');
         });
       });

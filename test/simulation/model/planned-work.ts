@@ -1,4 +1,7 @@
-/** Planned work in a modelled registry row: what the SQL functions and the worker's writes do to its nodes. */
+/**
+ * How the SQL functions and the worker record switchovers, pauses, maintenance and priorities in the cluster
+ * state.
+ */
 import type { Command } from '../../../src/core/model/effects.js';
 import { openRequest } from '../../../src/core/model/plan.js';
 import type { OpenRequest, Registry, Voter } from '../../../src/core/model/types.js';
@@ -12,7 +15,7 @@ function changed(
   return merged as unknown as Voter;
 }
 
-/** In the element of the present master only, as registry_json() has it. */
+/** Stores the request in the current master's entry only, as registry_json() does. */
 export function withOpenRequest(row: Registry, request: OpenRequest | null): Registry {
   const nodes = row.nodes.map((node) =>
     changed(node, { request: node.name === row.master ? request : null }),

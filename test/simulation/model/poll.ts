@@ -1,4 +1,4 @@
-/** One look of a worker at a modelled server, as src/postgres/observation.ts and witness.ts take it. */
+/** One poll of a modelled server. This is the model of src/postgres/observation.ts and witness.ts. */
 
 import type { Lsn } from '../../../src/core/formats/lsn.js';
 import { ballotOf } from '../../../src/core/history/ballot.js';
@@ -21,12 +21,12 @@ export function toLsn(position: number): Lsn {
   return lsn;
 }
 
-/** A look reads cluster_state alone, which no migration locks. */
+/** Only a mutated poll can meet a lock. A real poll reads only cluster_state, which no migration locks. */
 export function meetsLock({ server }: Session, { mistakes }: Host): boolean {
   return server.recovery.nodeInfoIsLocked && server.inRecovery && mistakes.has('looks-read-node-info');
 }
 
-export function lookAt(session: Session): Observation {
+export function pollServer(session: Session): Observation {
   const { server } = session;
   if (server.kind === 'node')
     return observe(session, server.row, ballotOf(session.configuration.primaryConninfo), '');
@@ -45,14 +45,14 @@ function tracesOf(server: Server): readonly WorkerTrace[] {
   return traces;
 }
 
-/** As the history file has it. */
+/** The fork point as the timeline history file records it. */
 function forkPointOf({ branch, end }: Server, registry: Registry | null): Lsn | undefined {
   const parent = registry?.promotions.at(-1)?.timeline;
   const position = parent === undefined || parent >= branch.tli ? null : endOfTimeline(branch, end, parent);
   return position === null ? undefined : toLsn(position);
 }
 
-/** Always the same keys in the same order: the core reads these objects more than anything else. */
+/** Keeps the keys in one order, so that V8 uses one hidden class. The core reads these objects most often. */
 function observe(session: Session, registry: Registry | null, ballot: number, address: string): Observation {
   const { server } = session;
   const { configuration } = session;

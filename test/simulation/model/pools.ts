@@ -1,4 +1,4 @@
-/** One PgBouncer that all workers name. It lives outside every host and is paused until somebody resumes it. */
+/** One PgBouncer that all workers share. It runs outside every host, and stays paused until it is resumed. */
 import type { Emit, Pools } from '../../../src/ports.js';
 import type { Host } from './host.js';
 
@@ -6,7 +6,7 @@ export interface Pool {
   paused: boolean;
 }
 
-/** What is sent takes effect whatever becomes of the worker; one command after the other. */
+/** Commands run one at a time. A command that was sent takes effect even if the worker dies. */
 export class PoolsModel implements Pools {
   readonly #host: Host;
   readonly #emit: Emit;
@@ -17,35 +17,35 @@ export class PoolsModel implements Pools {
     this.#emit = emit;
   }
 
-  /** No transaction begins from the moment in which PAUSE arrives; the answer comes when the open ones have ended. */
+  /** No transaction starts once PAUSE has arrived. PAUSE returns when the open transactions have ended. */
   pause(deadlineMs: number): void {
     const { random } = this.#host.world;
-    // A transaction that stays open; what was paused meanwhile is resumed.
+    // Sometimes a transaction stays open. PAUSE then times out, and the pool is resumed.
     const tooLong = random.chance(0.1);
-    let foreign = false;
-    this.#then(random.tail(2, 200), (pool) => {
-      foreign = pool.paused;
+    let wasAlreadyPaused = false;
+    this.#enqueue(random.tail(2, 200), (pool) => {
+      wasAlreadyPaused = pool.paused;
       pool.paused = true;
     });
-    this.#then(tooLong ? deadlineMs : random.tail(2, deadlineMs), (pool) => {
-      const ok = !tooLong && !foreign;
-      if (!foreign && tooLong) pool.paused = false;
-      this.#emit({ kind: 'pools-paused', ok, detail: ok ? '' : 'PAUSE was not done' });
+    this.#enqueue(tooLong ? deadlineMs : random.tail(2, deadlineMs), (pool) => {
+      const ok = !tooLong && !wasAlreadyPaused;
+      if (!wasAlreadyPaused && tooLong) pool.paused = false;
+      this.#emit({ kind: 'pools-paused', ok, detail: ok ? '' : 'PAUSE did not complete' });
     });
   }
 
-  /** Sometimes it is out of reach for a while. */
+  /** Sometimes PgBouncer is unreachable for a while. */
   resume(): void {
     const { random } = this.#host.world;
     const late = random.chance(0.05);
-    this.#then(late ? random.between(1000, 9000) : random.tail(2, 200), (pool) => {
+    this.#enqueue(late ? random.between(1000, 9000) : random.tail(2, 200), (pool) => {
       const resumed = Number(pool.paused);
       pool.paused = false;
       this.#emit({ kind: 'pools-resumed', ok: true, detail: '', resumed, named: 1 });
     });
   }
 
-  #then(ms: number, action: (pool: Pool) => void): void {
+  #enqueue(ms: number, action: (pool: Pool) => void): void {
     const { server, world } = this.#host;
     this.#busyUntil = Math.max(world.now, this.#busyUntil) + ms;
     world.at(this.#busyUntil, () => action(server.around.pool));

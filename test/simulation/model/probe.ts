@@ -1,33 +1,39 @@
-/** Questions on fresh connections: what a peer sees (indirect polling), and whether the own server takes new sessions. */
+/**
+ * Probes on new connections: whether a peer reaches the master, and whether the local server accepts
+ * sessions.
+ */
 import type { Emit, Probe } from '../../../src/ports.js';
 import { targetOf } from './configuration.js';
 import type { Host } from './host.js';
 import { Connection, type Machine } from './network.js';
 import type { Server } from './server.js';
 
-/** Connects and asks SELECT 1; `answer` gets what spoke, or null when nothing did in time. */
+/**
+ * Connects and runs SELECT 1, or `work`. The outcome is null if the server refused or did not respond in
+ * time.
+ */
 function ask(
   from: Machine,
   server: Server,
   deadlineMs: number,
   work: ((reply: (text: boolean | null) => void) => void) | null,
-  answer: (said: 'answered' | 'spoke' | null, result: boolean | null) => void,
+  answer: (outcome: 'answered' | 'error' | null, result: boolean | null) => void,
 ): void {
   const { world, network } = server.around;
   const connection = new Connection(network, from, server.machine);
   let over = false;
-  const finish = (said: 'answered' | 'spoke' | null, result: boolean | null) => {
+  const finish = (outcome: 'answered' | 'error' | null, result: boolean | null) => {
     if (over) return;
     over = true;
     connection.close(0);
-    answer(said, result);
+    answer(outcome, result);
   };
   world.after(deadlineMs, () => finish(null, null));
   connection.onEnd[0] = () => finish(null, null);
   connection.send(0, () =>
     server.accept(connection, 'probe', 'postgres', (session) => {
       if (typeof session === 'string') {
-        connection.send(1, () => finish(session === 'refused' ? null : 'spoke', null));
+        connection.send(1, () => finish(session === 'refused' ? null : 'error', null));
         return;
       }
       const reply = (result: boolean | null) => {
@@ -52,8 +58,8 @@ export class ProbeModel implements Probe {
     const { server } = this.#host;
     const { around } = server;
     const peer = around.serverNamed(targetOf(viaConninfo).host);
-    const aim = around.serverNamed(targetOf(target).host);
-    if (peer === undefined || aim === undefined) {
+    const targetServer = around.serverNamed(targetOf(target).host);
+    if (peer === undefined || targetServer === undefined) {
       this.#emit({ kind: 'indirect-answer', via, round, sees: null });
       return;
     }
@@ -62,18 +68,18 @@ export class ProbeModel implements Probe {
       peer,
       deadlineMs,
       (reply) =>
-        ask(peer.machine, aim, deadlineMs, null, (said) =>
-          peer.receiveMessage(() => reply(said === 'answered')),
+        ask(peer.machine, targetServer, deadlineMs, null, (outcome) =>
+          peer.receiveMessage(() => reply(outcome === 'answered')),
         ),
-      (said, result) =>
-        this.#emit({ kind: 'indirect-answer', via, round, sees: said === 'answered' ? result : null }),
+      (outcome, result) =>
+        this.#emit({ kind: 'indirect-answer', via, round, sees: outcome === 'answered' ? result : null }),
     );
   }
 
   probeOwn(deadlineMs: number): void {
     const { server } = this.#host;
-    ask(this.#host, server, deadlineMs, null, (said) =>
-      this.#emit({ kind: 'own-probe', alive: said !== null }),
+    ask(this.#host, server, deadlineMs, null, (outcome) =>
+      this.#emit({ kind: 'own-probe', alive: outcome !== null }),
     );
   }
 }

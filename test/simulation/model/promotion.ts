@@ -1,4 +1,4 @@
-/** How a worker asks its server to promote itself: `promote` of src/postgres/commands.ts. */
+/** How a worker promotes its server. This is the model of `promote` in src/postgres/commands.ts. */
 import type { Command } from '../../../src/core/model/effects.js';
 import type { Server } from './server.js';
 import { type Session, toItsEnd } from './session.js';
@@ -16,11 +16,11 @@ export function* promote(
   yield null;
   server.alterSystem({ shortRetry: true });
   yield null;
-  yield* toItsEnd(session, ask(session));
+  yield* toItsEnd(session, requestPromotion(session));
 }
 
-/** The request first, and what is seen of it right after. */
-function* ask({ server }: Session): Generator<number | null, void> {
+/** Requests the promotion, reloads, and waits briefly for recovery to end. */
+function* requestPromotion({ server }: Session): Generator<number | null, void> {
   const { world } = server.around;
   server.say('is asked to promote');
   server.recovery.requestPromotion();
@@ -30,7 +30,10 @@ function* ask({ server }: Session): Generator<number | null, void> {
   while (server.inRecovery && world.now < until) yield 2;
 }
 
-/** Promoted, and without the row of it: extension/sql/triggers/cluster_state_forward.sql refuses what people change. */
+/**
+ * Whether the server's promotion is not yet recorded in the cluster state. Until it is,
+ * extension/sql/triggers/cluster_state_forward.sql refuses an operator's changes.
+ */
 export function awaitsItsRow({ row, branch }: Server): boolean {
   return branch.tli > (row?.promotions.at(-1)?.timeline ?? branch.tli);
 }

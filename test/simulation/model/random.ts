@@ -1,4 +1,4 @@
-/** Repeatable randomness (sfc32): the same seed gives the same run. Nothing in the simulation draws from anywhere else. */
+/** A seeded random generator (sfc32). It is the only source of randomness, so a seed determines a run. */
 
 export class Random {
   #a: number;
@@ -32,7 +32,7 @@ export class Random {
     return from + this.unit() * (to - from);
   }
 
-  /** Whole numbers from..to, both included. */
+  /** An integer between `from` and `to`, both included. */
   integer(from: number, to: number): number {
     return from + Math.floor(this.unit() * (to - from + 1));
   }
@@ -47,7 +47,7 @@ export class Random {
     return item;
   }
 
-  /** Small most of the time, now and then up to `most`: the way delays of disks and schedulers look. */
+  /** Usually below `usual`, and occasionally up to `most`, like the delays of disks and schedulers. */
   tail(usual: number, most: number): number {
     return this.unit() < 0.97 ? this.unit() * usual : usual + this.unit() ** 3 * (most - usual);
   }

@@ -1,6 +1,6 @@
 /**
- * The startup process of a modelled standby: replay, the WAL receiver and when it may be started or ended, promotion. It
- * acts on a changed configuration only when it needs WAL that is not there.
+ * The startup process of a modelled standby: replay, starting and stopping the WAL receiver, and promotion.
+ * It acts on a changed configuration only when it runs out of WAL.
  */
 import type { Configuration } from './configuration.js';
 import { WalReceiver } from './replication.js';
@@ -10,32 +10,38 @@ import { type Branch, branchAt } from './wal.js';
 export class Recovery {
   readonly server: Server;
   replayed = 0;
-  /** What is before that position of this server's WAL is removed. */
+  /** The WAL before this position has been removed. */
   walFrom = 0;
-  /** Its own WAL is read to the end. */
+  /** The local WAL has been read to its end. */
   atEnd = false;
   receiverRan = false;
   receiver: WalReceiver | null = null;
   /** pg_wal_replay_pause(). */
   paused = false;
-  /** For so long a receiver that is refused shows as streaming, where it does (Server.seemsToStream). */
+  /** How long a refused WAL receiver shows as streaming, if Server.seemsToStream is set. */
   refusedAfterMs = 1;
   /** When primary_conninfo was last written. */
   pointedAt = 0;
   /** restore_command is set. */
   readsArchive = false;
-  /** A fault: it confirms what it gets of a later timeline, and can replay none of it (P40). */
+  /** Fault: the standby confirms WAL of a later timeline, but cannot replay any of it (P40). */
   missesBranch = false;
-  /** Its master has locked node_info exclusively. That lasts until the end of that transaction is replayed, or of recovery (P20). */
+  /**
+   * The master holds an exclusive lock on node_info. It lasts until the end of that transaction is replayed,
+   * or until recovery ends (P20).
+   */
   nodeInfoIsLocked = false;
-  /** Somebody waits for an exclusive lock on cluster_state there (a VACUUM FULL behind a pg_dump): nobody reads or writes it. */
+  /**
+   * A session waits for an exclusive lock on cluster_state, such as VACUUM FULL behind pg_dump. This blocks
+   * all reads and writes of the table.
+   */
   registryIsLocked = false;
-  /** It has written WAL of its own: pg_rewind finds no record where a later timeline has branched off. */
+  /** The server has written WAL of its own, so pg_rewind finds no record where a later timeline forked. */
   hasOwnWal = false;
   promoteRequested = false;
-  /** The first file of the timeline that it is about to make is there: its number is so much higher. */
+  /** The first WAL file of the coming timeline exists, and its timeline number is higher by this much. */
   nextFile = 0;
-  /** Its own copy. */
+  /** The startup process's copy of the configuration. */
   configuration: Configuration;
   #replayScheduled = false;
   #retryAt = 0;
@@ -47,7 +53,7 @@ export class Recovery {
     this.configuration = server.configuration;
   }
 
-  /** Every start begins anew. */
+  /** Resets the state at every start of the server. */
   reset(): void {
     this.configuration = this.server.configuration;
     this.promoteRequested = false;
@@ -68,7 +74,7 @@ export class Recovery {
     this.startupStep();
   }
 
-  /** The WAL receiver has flushed up to `lsn` of that history. */
+  /** The WAL receiver has flushed this branch up to `lsn`. */
   received(branch: Branch, lsn: number): void {
     const { server } = this;
     if (lsn <= server.end) return;
@@ -105,7 +111,7 @@ export class Recovery {
 
   // ---- the startup process ----
 
-  /** What it does whenever it needs WAL that is not there. */
+  /** Runs whenever the startup process runs out of WAL. */
   startupStep(): void {
     const { server } = this;
     if (!server.inRecovery || server.life === 'down' || server.life === 'stopping' || !this.atEnd) return;
@@ -132,7 +138,7 @@ export class Recovery {
     this.receiver.connect();
   }
 
-  /** The stream ended: the next try after wal_retrieve_retry_interval. */
+  /** The stream has ended. The next attempt follows after wal_retrieve_retry_interval. */
   receiverGone(receiver: WalReceiver): void {
     if (this.receiver !== receiver) return;
     this.receiver = null;
@@ -143,7 +149,7 @@ export class Recovery {
   endReceiver(why: string): void {
     const { receiver } = this;
     if (receiver === null) return;
-    this.server.say(`ends its WAL receiver: ${why}`);
+    this.server.say(`stops its WAL receiver: ${why}`);
     receiver.end();
     this.receiver = null;
   }

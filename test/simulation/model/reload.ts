@@ -1,9 +1,9 @@
-/** A reload reaches each process of a server by itself, some of them late: the postmaster, the checkpointer, walsenders, startup. */
+/** A reload reaches each process separately, and some late: postmaster, checkpointer, walsenders, startup. */
 import { namesOf, syncSetting } from './configuration.js';
 import type { Server } from './server.js';
 import { releaseAll } from './sync-replication.js';
 
-/** The postmaster first, then every process when it gets to it, with the files as they are then. */
+/** The postmaster reloads first. Every other process reads the files as they are when it gets to them. */
 export function reloadProcesses(server: Server): void {
   const { random } = server.world;
   server.after(random.tail(1, 30), () => {
@@ -15,7 +15,7 @@ export function reloadProcesses(server: Server): void {
   });
 }
 
-/** Only the checkpointer switches waiting on and off. */
+/** Only the checkpointer decides whether commits wait for standbys. */
 function reloadCheckpointer(server: Server): void {
   if (server.world.now < server.checkpointerBusyUntil) {
     server.checkpointerIsLate = true;

@@ -1,4 +1,6 @@
-/** Streaming: a WAL receiver on a standby, a walsender for it on the server it follows. Content is judged in wal.ts. */
+/**
+ * Streaming replication: a WAL receiver on the standby and a walsender upstream. wal.ts compares histories.
+ */
 import {
   type Configuration,
   namesOf,
@@ -13,7 +15,7 @@ import { releaseBy } from './sync-replication.js';
 import { type Branch, endOfTimeline, holds } from './wal.js';
 
 const timeoutMs = 60_000;
-/** Of one file of WAL: a stream is asked for from the beginning of one. */
+/** The size of a WAL segment. A stream is always requested from the start of a segment. */
 export const fileBytes = 16 * 1024 * 1024;
 
 export class WalReceiver {
@@ -36,26 +38,26 @@ export class WalReceiver {
     const { around, machine } = this.standby;
     const upstream = around.serverNamed(this.host);
     if (upstream === undefined) {
-      this.standby.after(20, () => this.#gone());
+      this.standby.after(20, () => this.#disconnect());
       return;
     }
     const connection = new Connection(around.network, machine, upstream.machine);
     this.connection = connection;
-    connection.onEnd[0] = () => this.standby.receiveMessage(() => this.#gone());
+    connection.onEnd[0] = () => this.standby.receiveMessage(() => this.#disconnect());
     connection.send(0, () => {
       if (upstream.life === 'down') return connection.close(1);
-      upstream.receiveMessage(() => this.#ask(upstream, connection));
+      upstream.receiveMessage(() => this.#startReplication(upstream, connection));
     });
-    // A connection attempt that meets silence ends after the kernel's patience.
+    // A connection attempt that gets no answer ends with the kernel's timeout.
     this.standby.after(30_000, () => {
-      if (this.sender === null) this.#gone();
+      if (this.sender === null) this.#disconnect();
     });
   }
 
-  /** On the upstream: IDENTIFY_SYSTEM and START_REPLICATION, judged by timeline numbers as PostgreSQL does. */
-  #ask(upstream: Server, connection: Connection): void {
+  /** Runs IDENTIFY_SYSTEM and START_REPLICATION upstream. Like PostgreSQL, it compares timeline numbers. */
+  #startReplication(upstream: Server, connection: Connection): void {
     const { standby } = this;
-    // An attempt that a cut delayed, of a process that is gone: what its server has become since then is not asked about.
+    // Ignore a delayed attempt of a receiver that has ended. Its standby may have changed since.
     if (this.#ended) return connection.close(1);
     if (upstream.life !== 'up' || !connection.open[1] || upstream.kind !== 'node') return connection.close(1);
     const refusal = refuseStart(standby, upstream);
@@ -84,16 +86,16 @@ export class WalReceiver {
     sender.kick();
   }
 
-  /** It gets the end of its timeline, and shows as streaming until it asks for more (P34). */
+  /** The receiver gets the end of its timeline, and shows as streaming until it asks for more (P34). */
   #seemToStream(upstream: Server, connection: Connection): void {
     const { standby } = this;
     connection.send(1, () =>
       standby.receiveMessage(() => {
         if (this.#ended) return;
-        const deaf = { server: upstream, confirm: () => undefined, ping: () => undefined };
-        this.sender = deaf as unknown as WalSender;
+        const idleSender = { server: upstream, confirm: () => undefined, ping: () => undefined };
+        this.sender = idleSender as unknown as WalSender;
         this.lastMessageAt = standby.around.world.now;
-        standby.after(standby.recovery.refusedAfterMs, () => this.#gone());
+        standby.after(standby.recovery.refusedAfterMs, () => this.#disconnect());
       }),
     );
   }
@@ -111,16 +113,16 @@ export class WalReceiver {
     if (standby.recovery.missesBranch && branch.tli > standby.branch.tli) return this.sender?.confirm(lsn);
     if (lsn > standby.end) {
       if (!holds(branch, lsn, standby.branch, standby.end)) {
-        // The upstream went on with another history than what is here.
-        standby.say('the stream went on with another history; it ends');
-        return this.#gone();
+        // The upstream has continued with a history that differs from the local one.
+        standby.say('stops streaming, because the upstream continued with another history');
+        return this.#disconnect();
       }
       standby.recovery.received(branch, lsn);
     }
     this.sender?.confirm(standby.end);
   }
 
-  /** Asks for a sign of life after half of wal_receiver_timeout, ends after all of it. */
+  /** Requests a keepalive after half of wal_receiver_timeout, and disconnects after all of it. */
   #watch(): void {
     if (this.#watching) return;
     this.#watching = true;
@@ -128,7 +130,7 @@ export class WalReceiver {
       this.#watching = false;
       if (this.#ended) return;
       const quietMs = this.standby.around.world.now - this.lastMessageAt;
-      if (quietMs >= timeoutMs - 1) return this.#gone();
+      if (quietMs >= timeoutMs - 1) return this.#disconnect();
       if (quietMs >= timeoutMs / 2 - 1) this.#ping(quietMs);
       else this.#watch();
     });
@@ -139,12 +141,12 @@ export class WalReceiver {
     this.connection?.send(0, () => sender?.server.receiveMessage(() => sender.ping()));
     this.standby.after(timeoutMs - quietMs, () => {
       if (this.#ended) return;
-      if (this.standby.around.world.now - this.lastMessageAt >= timeoutMs - 1) this.#gone();
+      if (this.standby.around.world.now - this.lastMessageAt >= timeoutMs - 1) this.#disconnect();
       else this.#watch();
     });
   }
 
-  #gone(): void {
+  #disconnect(): void {
     if (this.#ended) return;
     this.end();
     this.standby.recovery.receiverGone(this);
@@ -157,7 +159,10 @@ export class WalReceiver {
   }
 }
 
-/** Why PostgreSQL would not stream; null = it would. Records a silent merge where numbers agree and contents do not. */
+/**
+ * Why PostgreSQL would refuse to stream, or null if it would not. Reports a merge of histories (S5) if the
+ * timeline numbers agree and the contents do not.
+ */
 function refuseStart(standby: Server, upstream: Server): string | null {
   const theirs = upstream.branch.tli;
   const ours = standby.branch.tli;
@@ -171,10 +176,10 @@ function refuseStart(standby: Server, upstream: Server): string | null {
     if (end < standby.end)
       return `timeline ${ours} ended at ${end}, before current recovery point ${standby.end}`;
   }
-  const physical =
+  const isSameHistory =
     holds(upstream.branch, upstream.end, standby.branch, standby.end) ||
     holds(standby.branch, standby.end, upstream.branch, upstream.end);
-  if (!physical) {
+  if (!isSameHistory) {
     standby.around.watcher.merged(
       standby,
       `${standby.name} (${standby.branch}, ${standby.end}) streams from ${upstream.name} (${upstream.branch}, ${upstream.end})`,
@@ -193,7 +198,7 @@ export class WalSender {
   flushed = 0;
   priority = 0;
   setting: SyncSetting;
-  /** A fault: this process is slow to take in a reload. */
+  /** Fault: this walsender is slow to process a reload. */
   slowReload = false;
   sent = 0;
   #cascading: boolean;
@@ -230,7 +235,7 @@ export class WalSender {
     releaseBy(this.server, this);
   }
 
-  /** The server left recovery: the stream goes on, on the new timeline, no longer as a cascade. */
+  /** The server has left recovery. The stream continues on the new timeline, and is no longer cascading. */
   becamePrimary(): void {
     this.server.after(this.server.around.world.random.tail(10, 100), () => {
       if (!this.#live) return;
@@ -255,7 +260,7 @@ export class WalSender {
     this.connection.send(1, () => this.receiver.message(branch, Math.min(end, this.sent)));
   }
 
-  /** On the standby: this much is flushed there. Told to the walsender over the network. */
+  /** Called on the standby: sends its flush position to the walsender. */
   confirm(lsn: number): void {
     this.connection.send(0, () => {
       if (this.server.frozen) this.server.receiveMessage(() => this.#confirmed(lsn));
@@ -267,7 +272,7 @@ export class WalSender {
     if (!this.#live) return;
     this.#lastReplyAt = this.server.around.world.now;
     if (lsn > this.flushed) this.flushed = lsn;
-    // It does not wait for the answer (walsender.c, WalSndLoop).
+    // The walsender does not wait for the reply before it changes its state (walsender.c, WalSndLoop).
     if (this.state === 'catchup' && this.sent >= this.server.end) this.state = 'streaming';
     releaseBy(this.server, this);
   }

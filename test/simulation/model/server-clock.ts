@@ -1,10 +1,10 @@
-/** The clock of a server's machine as its SQL shows it: all ages are told by clock_timestamp(), which may jump. */
+/** A server's clock as SQL sees it. All ages come from clock_timestamp(), which can jump. */
 import type { World } from './world.js';
 
 export class ServerClock {
   readonly #world: World;
   readonly #jumps: { readonly at: number; readonly ms: number }[] = [];
-  /** Its speed against true time. */
+  /** The clock's rate relative to true time. */
   rate = 1;
 
   constructor(world: World) {
@@ -15,7 +15,7 @@ export class ServerClock {
     this.#jumps.push({ at: this.#world.now, ms });
   }
 
-  /** clock_timestamp() less the time that it showed at true time `since`, ms. */
+  /** How far clock_timestamp() has advanced since the true time `since`, in ms. */
   ageMs(since: number): number {
     let ms = (this.#world.now - since) * this.rate;
     for (const jump of this.#jumps) if (jump.at > since) ms += jump.ms;

@@ -1,7 +1,7 @@
 /**
- * A modelled PostgreSQL server: what survives a crash, what does not, starting, stopping, sessions and locks, reloads
- * process by process. The startup process is recovery.ts, streaming replication.ts, waiting commits sync-replication.ts,
- * statements of workers backend.ts.
+ * A modelled PostgreSQL server: durable and volatile state, start and stop, sessions and locks. See
+ * recovery.ts for the startup process, replication.ts for streaming, sync-replication.ts for waiting commits,
+ * reload.ts for reloads, and backend.ts for the statements of workers.
  */
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
 import type { Configuration } from './configuration.js';
@@ -17,7 +17,7 @@ import type { Surroundings } from './surroundings.js';
 import type { CommitWaiter } from './sync-replication.js';
 import { type Branch, rowAt } from './wal.js';
 
-/** The one row of a witness: the newest of each that it was given. */
+/** What a witness stores: the newest cluster state and the highest ballot that it was given. */
 export interface KeptRow {
   readonly registry: Registry | null;
   readonly ballot: number;
@@ -31,79 +31,88 @@ export class Server extends Execution {
   readonly around: Surroundings;
   systemIdentifier: string;
 
-  // What the disk keeps.
+  // Durable state.
   branch: Branch;
   end: number;
   configuration: Configuration;
-  /** Mistakes of the adapter: a vote is given before what the files say is in force; a session ends where names do not take effect. */
+  /**
+   * Adapter mutations. `votesEarly` grants a vote before the configuration files are in force. `endsForNames`
+   * ends the session if synchronous_standby_names does not take effect.
+   */
   votesEarly = false;
   endsForNames = false;
-  /** The user's files: for a mistake PostgreSQL takes nothing over, and does not start; or they have the line synchronous_standby_names = ''. */
+  /**
+   * `filesAreBroken`: the configuration has an error, so PostgreSQL neither reloads nor starts.
+   * `filesSayEmpty`: the configuration has the line synchronous_standby_names = ''.
+   */
   filesAreBroken = false;
   filesSayEmpty = false;
-  /** track_activities: without it pg_stat_activity has no state_change. */
+  /** Without track_activities, pg_stat_activity has no state_change. */
   tracksActivity = true;
   standbySignal: boolean;
   cleanShutdown = true;
   broken = false;
-  /** Its worker stopped it for a handover that is not at its end. */
+  /** The worker has stopped the server for a switchover that has not finished. */
   handingOver = false;
-  /** What a witness keeps of the cluster, by token. */
+  /** What a witness stores for each cluster, by token. */
   readonly kept = new Map<string, KeptRow>();
-  /** A witness that was replaced answers under another one. */
+  /** A witness that was replaced can have another address. */
   address: string;
 
-  // What a restart forgets.
+  // Volatile state.
   life: Life = 'down';
   bornAt = 0;
-  /** Stays where only the backends start over (P6). */
+  /** The postmaster's start time. It does not change when only the backends restart (P6). */
   postmasterAt = 0;
   saidRefusal = '';
   inRecovery = true;
   readonly recovery: Recovery;
   readonly senders: WalSender[] = [];
   readonly sessions = new Set<Session>();
-  /** Holder of the vote by database. */
+  /** The session that holds the vote, for each database. */
   readonly locks = new Map<string, Session>();
   postmasterConfiguration: Configuration;
   waitingOn = false;
   released = 0;
   waiters: CommitWaiter[] = [];
-  /** Whose commit is being flushed. */
+  /** The session whose commit is being flushed. */
   committing: Session | null = null;
   whenDown: (() => void)[] = [];
 
   // Faults.
-  /** Extra time of a flush to disk. */
+  /** The extra time that a flush to disk takes. */
   diskMs = 0;
-  /** The checkpointer is in long fsyncs until then and takes no reload in. */
+  /** Until this time, the checkpointer is busy with fsyncs and does not process a reload. */
   checkpointerBusyUntil = 0;
-  /** Of a fault; Infinity = none. */
+  /** When the checkpointer became busy, or Infinity if it never did. */
   checkpointerBusySince = Number.POSITIVE_INFINITY;
-  /** It has not read the files of the last reload yet. */
+  /** The checkpointer has not processed the last reload yet. */
   checkpointerIsLate = false;
-  /** Promoted while it had not: the hold that was asked for before is not in force. */
+  /** The server was promoted while the checkpointer was late, so the commit hold is not in force. */
   promotedUnheld = false;
-  /** Replay needs that much longer for each step. */
+  /** The extra time that each step of replay takes. */
   replayDelayMs = 0;
   connectionsFull = false;
-  /** What an operator asks of the worker here; null = nothing. */
+  /** An open failover request on this server: whether it accepts data loss. Null if there is none. */
   operatorWord: boolean | null = null;
-  /** A WAL receiver that is refused for its position shows as streaming for a moment. */
+  /** A WAL receiver that is refused because of its position shows as streaming for a moment. */
   seemsToStream = false;
-  /** pg_keeper.node_name, where it is not the name of the host. */
+  /** pg_keeper.node_name, if it differs from the host name. */
   nodeName: string | null = null;
-  /** After a start its own WAL is read for so long; null = as chance has it. */
+  /** How long the server reads its local WAL after a start. Null means a random time. */
   readsWalMs: number | null = null;
-  /** Its processes take so long to die when they are ended. */
+  /** How long the server's processes take to die when they are killed. */
   diesAfterMs = 0;
-  /** An operator ends the pause of the row with this version here, the master being gone. */
+  /** The version of the cluster state whose pause an operator has ended here, because the master is gone. */
   overruled: number | null = null;
   /** pg_ctl start fails. */
   startFails = false;
-  /** The application notifies with every commit. */
+  /** The application sends NOTIFY with every commit. */
   clientsNotify = false;
-  /** Mistakes: the registry is written with NOTIFY whoever else waits with one; the row of a witness is what was written last, not the newest. */
+  /**
+   * Mutations. `alwaysNotifies` writes the registry with NOTIFY even while another notifying commit waits.
+   * `movesBack` makes a witness store the last cluster state that it got, not the newest.
+   */
   alwaysNotifies = false;
   movesBack = false;
 
@@ -175,7 +184,7 @@ export class Server extends Execution {
       this.after(consistentMs, () => this.#up());
       return true;
     }
-    // Consistent somewhere before the end of its own WAL; the rest is read afterwards.
+    // The standby becomes consistent before the end of its local WAL, and reads the rest afterwards.
     const readMs =
       this.readsWalMs ?? (world.random.chance(0.7) ? 0 : world.random.tail(500, 8000) + this.replayDelayMs);
     const back = readMs > 0 ? world.random.integer(0, 2000) : 0;
@@ -199,14 +208,14 @@ export class Server extends Execution {
     if (!this.inRecovery) this.around.becameWritable(this);
   }
 
-  /** kill -9 of every process; the machine's kernel ends the connections. */
+  /** Every process gets SIGKILL. The kernel closes the connections. */
   crash(why: string): void {
     if (this.life === 'down') return;
     this.say(`crashes: ${why}`);
     this.down(false);
   }
 
-  /** No process is left. */
+  /** Clears the volatile state when the last process has ended. */
   down(clean: boolean): void {
     this.life = 'down';
     this.cleanShutdown = clean;
@@ -228,7 +237,7 @@ export class Server extends Execution {
     for (const action of whenDown) this.world.after(1, action);
   }
 
-  /** The machine loses power: nobody is told. */
+  /** The machine loses power. No peer is notified. */
   loseUpstream(): void {
     for (const session of this.sessions) session.connection.vanish(1);
     for (const sender of this.senders) sender.connection.vanish(1);
@@ -240,7 +249,7 @@ export class Server extends Execution {
     stop(this, done);
   }
 
-  /** A new connection arrives. Answers with a session or with the reason why not. */
+  /** Accepts a new connection. Answers with a session, or with the reason for the refusal. */
   accept(
     connection: Connection,
     kind: Session['kind'],
@@ -249,7 +258,7 @@ export class Server extends Execution {
   ): void {
     if (this.life === 'down') return answer('refused');
     this.receiveMessage(() => {
-      // The client has given up meanwhile: a backend that finds its socket closed ends.
+      // The client has given up in the meantime. A backend exits when it finds its socket closed.
       if (!connection.open[1]) return;
       if (this.life === 'down') answer('refused');
       else if (this.life === 'starting') answer('starting-up');
@@ -281,7 +290,7 @@ export class Server extends Execution {
     if (this.locks.get(session.database) === session) this.locks.delete(session.database);
   }
 
-  /** FATAL on the server's side: the reason, then the end of the connection. */
+  /** Ends a session with FATAL: sends the reason, then closes the connection. */
   endSession(session: Session, failure: LinkFailure, why: string): void {
     if (!session.alive) return;
     this.forgetSession(session);
@@ -290,7 +299,7 @@ export class Server extends Execution {
     connection.close(1);
   }
 
-  /** Set by the composition: hands a FATAL message to whoever holds the other end. */
+  /** Passes a FATAL message to the client. Set by cluster.ts. */
   onFatal: ((connection: Connection, failure: LinkFailure, why: string) => void) | null = null;
 
   endClients(except: Session): void {
@@ -310,10 +319,11 @@ export class Server extends Execution {
     if (!this.filesAreBroken) reloadProcesses(this);
   }
 
-  /** Flushed at once. Returns its end. */
+  /** Appends a WAL record and flushes it at once. Returns its end position. */
   append(size: number): number {
     if (this.branch.tip > this.end) {
-      // Others hold more of this history: what is written here is another one with the same number.
+      // Other servers have more of this history. This write starts a new history with the same timeline
+      // number.
       this.branch = this.around.newBranch(this.branch.tli, this.branch, this.end, this.name);
     }
     this.branch.tip += size;
@@ -335,7 +345,7 @@ export class Server extends Execution {
       established: false,
     });
     this.say(
-      `writes row (epoch ${row.epoch}, version ${row.version}): ${row.syncNeeded}/${row.syncWished} of {${row.syncMembers.join(', ')}}, voters ${row.voters.map((voter) => voter.name).join(' ')}`,
+      `writes cluster state (epoch ${row.epoch}, version ${row.version}): ${row.syncNeeded}/${row.syncWished} of {${row.syncMembers.join(', ')}}, voters ${row.voters.map((voter) => voter.name).join(' ')}`,
     );
     this.around.watcher.rowWritten(this);
     this.around.watcher.flushed(this);

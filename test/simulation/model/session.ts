@@ -1,4 +1,4 @@
-/** A session on a modelled server: its lock, its copy of the configuration, idle_session_timeout. */
+/** A session on a modelled server: its locks, its copy of the configuration, and idle_session_timeout. */
 import type { Configuration } from './configuration.js';
 import type { Connection } from './network.js';
 import type { Server } from './server.js';
@@ -8,31 +8,31 @@ export class Session {
   readonly connection: Connection;
   readonly kind: 'worker' | 'client' | 'probe';
   readonly database: string;
-  /** Under which token a witness keeps the row of this session's cluster. */
+  /** The token under which a witness stores the state of this session's cluster. */
   token = '';
-  /** The node whose worker this is. */
+  /** The node whose worker opened this session. */
   owner = '';
-  /** Where application_name does not show that name as it is. */
+  /** The name that application_name shows, if it differs from `owner`. */
   shownAs: string | null = null;
-  /** What that worker shows by its application_name: its server is no master. */
+  /** The worker's application_name says that its server is not a master. */
   fenced = false;
   configuration: Configuration;
   alive = true;
-  /** Its client is gone. */
+  /** The client has disconnected. */
   isLeft = false;
-  /** It notices that only when its statement is over. */
+  /** The running statement continues after the client has disconnected. */
   goesOn = false;
   locked = false;
-  /** It has the lock that is its worker's resignation. */
+  /** The session holds its worker's resignation lock. */
   resigned = false;
-  /** Whom it has the lock of a notice to. */
+  /** The node against which this session holds a notice lock. */
   noticeTo: string | null = null;
-  /** idle_session_timeout in true ms; 0 = none. */
+  /** idle_session_timeout in ms of true time. 0 disables it. */
   idleTimeoutMs = 0;
   idleSince: number;
   readonly bornAt: number;
   running = false;
-  /** A long query on a standby: replay waits for it. */
+  /** The session runs a long query that blocks replay on a standby. */
   blocksReplay = false;
   #watched = false;
 
@@ -46,7 +46,7 @@ export class Session {
     this.bornAt = this.idleSince;
   }
 
-  /** idle_session_timeout, checked lazily: one pending look at a time. */
+  /** Enforces idle_session_timeout, with one pending check at a time. */
   watchIdle(): void {
     if (this.#watched || this.idleTimeoutMs <= 0 || !this.alive) return;
     this.#watched = true;
@@ -63,7 +63,7 @@ export class Session {
   }
 }
 
-/** A statement that goes on when its client is gone, and keeps the lock of its session until then. */
+/** Runs a statement that continues after its client is gone. The session keeps its lock until then. */
 export function* toItsEnd<T>(
   session: Session,
   steps: Generator<number | null, T>,

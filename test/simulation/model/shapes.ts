@@ -1,7 +1,8 @@
 /**
- * What the core reads most, as objects of one hidden class each: rows, their nodes, settings. It looks at every node of its row many
- * times in each step; where these were put together by whatever spread had changed them last, there were more than a hundred classes,
- * and each look at a property was a search. Keys that are not set are there, as undefined: nothing asks for keys.
+ * Gives cluster states, voters and settings one V8 hidden class each, for speed. The core reads every node
+ * many times in each step. Objects built by spreading would have over a hundred classes, which makes each
+ * property access a search. Unset keys are present as undefined, which is safe because no code lists the
+ * keys.
  */
 import type { CoreSettings, Registry, Voter } from '../../../src/core/model/types.js';
 
@@ -23,7 +24,7 @@ function shapedVoter(voter: Voter): Voter {
   return shaped as Voter;
 }
 
-/** By list, so that an unchanged one stays the same object: the core tells changes by that. */
+/** A cache that keeps an unchanged list the same object, because the core detects changes by identity. */
 const shapedLists = new WeakMap<readonly Voter[], readonly Voter[]>();
 
 function shapedList(list: readonly Voter[]): readonly Voter[] {

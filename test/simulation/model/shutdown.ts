@@ -1,19 +1,19 @@
-/** How a modelled server ends by itself. Cleanly: sessions end, commits under way are finished, then comes the checkpoint. */
+/** The shutdown of a modelled server. Sessions end, running commits finish, and then comes the checkpoint. */
 import type { Server } from './server.js';
 
 export const checkpointSize = 120;
 
-/** pg_ctl stop -m fast. Walsenders stay until their standbys have the rest, if these answer. */
+/** pg_ctl stop -m fast. Walsenders stay until the standbys that respond have the remaining WAL. */
 export function stop(server: Server, done: () => void): void {
   if (server.life === 'down') return done();
   if (begin(server, 'shuts down', done))
     server.after(server.world.random.between(50, 600), () => afterCommits(server, () => end(server)));
 }
 
-/** The same by the worker itself: every standby that streams and answers gets the rest, and is waited for. */
+/** The worker's own clean stop for a switchover. It waits until every streaming standby has all WAL. */
 export function stopForHandover(server: Server, done: () => void): void {
   if (server.life !== 'up' || server.inRecovery) return stop(server, done);
-  begin(server, 'shuts down to hand over', done);
+  begin(server, 'shuts down for a switchover', done);
   const waitForSenders = () => {
     if (server.senders.every((sender) => sender.flushed >= server.end)) end(server);
     else server.after(5, waitForSenders);
@@ -46,11 +46,11 @@ function end(server: Server): void {
   server.down(true);
 }
 
-/** One backend died: shared memory is made anew by the same postmaster, which comes back by itself. */
+/** A backend has died. The same postmaster reinitialises shared memory and restarts the server. */
 export function restartAfterBackendCrash(server: Server): void {
   if (server.life !== 'up' || server.frozen) return;
   const { postmasterAt } = server;
-  server.say('a backend crashed: the postmaster starts over');
+  server.say('restarts, because a backend crashed');
   server.down(false);
   server.start();
   server.postmasterAt = postmasterAt;

@@ -1,4 +1,4 @@
-/** What a modelled server knows of the world around it. */
+/** The interfaces through which a modelled server reaches the rest of the simulation. */
 import type { Registry } from '../../../src/core/model/types.js';
 import type { Network } from './network.js';
 import type { Pool } from './pools.js';
@@ -7,24 +7,29 @@ import type { Server } from './server.js';
 import type { Branch } from './wal.js';
 import type { World } from './world.js';
 
-/** What the checkers want to hear of a server. */
+/** The events of a server that the checkers need. */
 export interface ServerWatcher {
   flushed(server: Server): void;
   rowWritten(server: Server): void;
-  /** A witness has flushed a row. */
+  /** A witness has flushed a cluster state. */
   kept(server: Server, row: Registry): void;
   acknowledged(server: Server, lsn: number, by: WalSender | null): void;
   promoted(server: Server): void;
   merged(server: Server, why: string): void;
 }
 
-/** Things the protocol states as limits; the composition knows whether one of them explains what was seen. */
+/** The documented limits of the protocol. cluster.ts decides whether one of them explains a violation. */
 export interface Excuses {
-  /** Two nodes without a witness: neither guarantee is kept. */
+  /** Two nodes without a witness have neither S1 nor S2. */
   readonly noGuarantees: boolean;
-  /** Sync off, and neither the worker nor the guard of that server could act just now (docs/internals/gaps.md). */
+  /**
+   * Sync is off, and neither the server's worker nor its guard could act just now (docs/internals/gaps.md).
+   */
   asyncPause(server: Server): boolean;
-  /** It follows whom its files name, who has another history by now, and no worker could prevent that (docs/internals/gaps.md). */
+  /**
+   * The standby follows the source in its files, which now has another history, and no worker could prevent
+   * that (docs/internals/gaps.md).
+   */
   followsFiles(server: Server): boolean;
 }
 
@@ -37,7 +42,7 @@ export interface Surroundings {
   newBranch(tli: number, parent: Branch | null, forkLsn: number, writer: string): Branch;
   /** is_nextmaster and is_sync as last written on a branch. */
   readonly flags: Map<Branch, string>;
-  /** It takes writes from now on. */
+  /** The server accepts writes from now on. */
   becameWritable(server: Server): void;
   /** NOTIFY pgkeeper. */
   notify(server: Server): void;

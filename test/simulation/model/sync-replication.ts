@@ -1,6 +1,6 @@
 /**
- * Commits that wait for standbys. Whether a commit waits is one flag of the checkpointer; who may release it is judged by
- * each walsender with its own copy of the names and of k.
+ * Commits that wait for standbys. A flag that the checkpointer sets decides whether a commit waits. Each
+ * walsender decides whether to release it, by its own copy of synchronous_standby_names.
  */
 import type { WalSender } from './replication.js';
 import type { Server } from './server.js';
@@ -12,7 +12,7 @@ export interface CommitWaiter {
   readonly done: () => void;
 }
 
-/** A commit whose record is flushed here: acknowledged now, or when standbys have it. */
+/** Acknowledges a locally flushed commit, either now or when the standbys have it. */
 export function waitForStandbys(server: Server, session: Session, lsn: number, done: () => void): void {
   if (!server.waitingOn || server.released >= lsn) {
     server.around.watcher.acknowledged(server, lsn, null);
@@ -22,17 +22,22 @@ export function waitForStandbys(server: Server, session: Session, lsn: number, d
   server.waiters.push({ lsn, session, done });
 }
 
-/** SyncRepReleaseWaiters as that walsender runs it. */
+/** SyncRepReleaseWaiters, as this walsender runs it. */
 export function releaseBy(server: Server, sender: WalSender): void {
   if (server.inRecovery || sender.priority === 0 || sender.state !== 'streaming') return;
   const { quorum, needed } = sender.setting;
-  // PostgreSQL counts two walsenders of one name as two standbys, also for the moment in which a standby that reconnected
-  // still has its old walsender: k >= 2 then means k - 1. A stated limit (P42; a slot prevents it), so one name counts once here.
+  // PostgreSQL counts two walsenders with one name as two standbys. This also happens briefly when a standby
+  // reconnects and its old walsender still exists, and k >= 2 then means k - 1. That is a documented limit
+  // (P42), and a slot prevents it. The model therefore counts each name once.
   if (server.waiters.length === 0 && server.released >= sender.flushed) return;
   const counted: WalSender[] = [];
   for (const [place, other] of server.senders.entries()) {
     if (other.priority === 0 || other.state !== 'streaming' || other.flushed <= 0) continue;
-    if (!server.senders.some((twin, at) => at > place && twin.name === other.name && twin.priority > 0))
+    if (
+      !server.senders.some(
+        (duplicate, at) => at > place && duplicate.name === other.name && duplicate.priority > 0,
+      )
+    )
       counted.push(other);
   }
   if (counted.length < needed) return;
@@ -58,7 +63,7 @@ export function releaseBy(server: Server, sender: WalSender): void {
   }
 }
 
-/** Emptying the names releases all waiters as successes. */
+/** Clearing synchronous_standby_names releases all waiting commits as successful. */
 export function releaseAll(server: Server): void {
   const ready = server.waiters;
   server.waiters = [];

@@ -1,4 +1,6 @@
-/** The vote of a modelled server, taken and given back statement by statement, as src/postgres/votes.ts and notices.ts do it. */
+/**
+ * Takes and frees a vote, statement by statement. This is the model of src/postgres/votes.ts and notices.ts.
+ */
 import type { Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { StatementFailure } from './committing.js';
@@ -25,7 +27,7 @@ export function* tryVote(session: Session, host: Host, nodes: readonly string[])
     throw new StatementFailure('speaks', 'canceling statement due to statement timeout');
   }
   const isOnlyHolder = server.locks.size === 1 || host.mistakes.has('holders-uncounted');
-  const left = got && isOnlyHolder && !host.mistakes.has('left-sessions-stay') ? leftBehind(session) : [];
+  const left = got && isOnlyHolder && !host.mistakes.has('left-sessions-stay') ? staleSessions(session) : [];
   for (const other of left) server.endSession(other, 'cut', 'ended by its worker');
   const granted = got && isOnlyHolder && left.length === 0 && isInForce(session);
   const resigned = nodes.filter((name) =>
@@ -42,8 +44,8 @@ export function* tryVote(session: Session, host: Host, nodes: readonly string[])
   return { kind: 'vote', granted, birthAgeMs, resigned };
 }
 
-/** Those that its worker has lost, of which the voter has not heard. */
-function leftBehind(session: Session): readonly Session[] {
+/** The sessions that this worker has lost without the voter noticing. */
+function staleSessions(session: Session): readonly Session[] {
   const all = [...session.server.sessions];
   const place = all.indexOf(session);
   return all.filter(
@@ -52,7 +54,10 @@ function leftBehind(session: Session): readonly Session[] {
   );
 }
 
-/** What others wrote there is judged, and written over. */
+/**
+ * Whether primary_conninfo in the files is in force. If not, reloads: a worker must see what another worker
+ * wrote before it overwrites that.
+ */
 function isInForce({ server, configuration }: Session): boolean {
   if (server.kind !== 'node' || server.votesEarly || server.filesAreBroken) return true;
   if (server.configuration.primaryConninfo === configuration.primaryConninfo) return true;
@@ -60,7 +65,10 @@ function isInForce({ server, configuration }: Session): boolean {
   return false;
 }
 
-/** With the last statement of a command, where PostgreSQL is asked by one more. Undefined = not looked for. */
+/**
+ * Checks for a notice with the last statement of a command. The real adapter sends one more statement for
+ * that. Returns undefined if no check was made.
+ */
 export function isUnderNotice(
   { server, owner, database }: Session,
   host: Host,
@@ -68,14 +76,14 @@ export function isUnderNotice(
   heed: Heed,
 ): boolean | undefined {
   if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return undefined;
-  let stays = false;
-  for (const giver of server.sessions) {
-    if (giver.noticeTo !== owner) continue;
-    if (giver.database !== database && host.mistakes.has('notices-by-database')) continue;
-    if (heed === 'end') server.endSession(giver, 'planned-stop', 'ended for its notice');
-    else stays = true;
+  let hasNotice = false;
+  for (const noticeSession of server.sessions) {
+    if (noticeSession.noticeTo !== owner) continue;
+    if (noticeSession.database !== database && host.mistakes.has('notices-by-database')) continue;
+    if (heed === 'end') server.endSession(noticeSession, 'planned-stop', 'ended for its notice');
+    else hasNotice = true;
   }
-  return stays;
+  return hasNotice;
 }
 
 export function* release(session: Session, resigns: boolean, noticeTo: string | null): Generator<null, void> {

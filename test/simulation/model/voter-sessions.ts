@@ -1,4 +1,4 @@
-/** The kept sessions of one worker over modelled connections: what src/postgres/voter-sessions.ts is in production. */
+/** A worker's sessions on the voters. This is the model of src/postgres/voter-sessions.ts. */
 import type { Command, Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
@@ -15,7 +15,7 @@ import type { Server } from './server.js';
 import type { Session } from './session.js';
 import { isUnderNotice } from './vote.js';
 
-/** A command on its way, one at a time for each session. */
+/** A command in progress. A session has at most one. */
 interface Pending {
   readonly id: number;
   readonly command: Command;
@@ -25,13 +25,13 @@ interface Pending {
   steps: ReturnType<typeof runCommand> | null;
 }
 
-/** A FATAL message arrived at the client's end. */
+/** A FATAL message has reached the client. */
 export function heardFatal(connection: Connection, failure: LinkFailure): void {
   connection.fatal = failure;
 }
 
-/** One kept session as both ends see it. What either end does next is made once, not for each statement. */
-class Kept {
+/** Both ends of one session. Its callbacks are created once and not for each statement, for speed. */
+class VoterSession {
   readonly voter: string;
   readonly attempt: number;
   readonly token: string;
@@ -40,15 +40,15 @@ class Kept {
   readonly #model: SessionsModel;
   readonly #host: Host;
   session: Session | null = null;
-  /** The server's host has taken the connection. */
-  taken = false;
+  /** The server's kernel has accepted the connection. */
+  accepted = false;
   ended = false;
   pending: Pending | null = null;
-  /** What the server answered last, on its way to the worker. */
+  /** The server's last answer, on its way to the worker. */
   #answer: Answer | null = null;
   #underNotice: boolean | undefined;
-  /** The next look at whether the answer is overdue. */
-  #lookAt = Number.POSITIVE_INFINITY;
+  /** When to check next whether the answer is overdue. */
+  #checkAt = Number.POSITIVE_INFINITY;
 
   constructor(
     model: SessionsModel,
@@ -73,17 +73,17 @@ class Kept {
     this.connection.send(0, this.#arrive);
   }
 
-  /** One look at a time: nearly every answer comes long before its deadline. */
+  /** Keeps one check pending at a time, because nearly every answer comes long before its deadline. */
   #watch(at: number): void {
-    if (this.#lookAt <= at) return;
-    this.#lookAt = at;
-    this.#host.world.at(at, this.#look);
+    if (this.#checkAt <= at) return;
+    this.#checkAt = at;
+    this.#host.world.at(at, this.#checkDeadline);
   }
 
-  readonly #look = () => {
+  readonly #checkDeadline = () => {
     const { now } = this.#host.world;
-    if (this.ended || this.#lookAt > now) return;
-    this.#lookAt = Number.POSITIVE_INFINITY;
+    if (this.ended || this.#checkAt > now) return;
+    this.#checkAt = Number.POSITIVE_INFINITY;
     const { pending } = this;
     if (pending === null) return;
     if (pending.dueAt > now) return this.#watch(pending.dueAt);
@@ -94,7 +94,7 @@ class Kept {
     }, 'timer');
   };
 
-  /** A message from the client has arrived: the backend reads it when it runs. */
+  /** A message from the client has arrived. The backend reads it when it next runs. */
   readonly #arrive = () => {
     if (this.server.frozen) this.server.receiveMessage(this.#read);
     else this.#read();
@@ -105,7 +105,7 @@ class Kept {
     this.#proceed();
   };
 
-  /** On the server: runs the statement at hand, then answers. */
+  /** On the server: runs the current statement, then answers. */
   readonly #proceed = () => {
     const { session, pending, server } = this;
     if (session === null || pending === null || !session.alive) return;
@@ -139,7 +139,7 @@ class Kept {
     return answer;
   }
 
-  /** Null when the statement failed: the worker ends that session. */
+  /** Returns null if the statement failed. The worker then closes the session. */
   #next(
     session: Session,
     steps: ReturnType<typeof runCommand>,
@@ -157,7 +157,7 @@ class Kept {
 
   readonly #answered = () => this.#host.run(this.#take);
 
-  /** At the worker: the whole answer, or the next statement of the same command. */
+  /** On the worker: emits the complete answer, or sends the next statement of the command. */
   readonly #take = () => {
     if (this.ended || this.pending === null) return;
     const answer = this.#answer;
@@ -172,7 +172,7 @@ class Kept {
 export class SessionsModel implements VoterSessions {
   readonly #host: Host;
   readonly emit: Emit;
-  readonly #kept = new Map<string, Kept>();
+  readonly #links = new Map<string, VoterSession>();
   readonly #memories = new Map<string, { registry: Registry | null }>();
 
   constructor(host: Host, emit: Emit) {
@@ -180,10 +180,10 @@ export class SessionsModel implements VoterSessions {
     this.emit = emit;
   }
 
-  /** Shown by every session from its next look on; a witness does not tell it. */
+  /** Every session on a node shows this from its next poll on. A witness does not report it. */
   fenced = false;
 
-  /** The row that was read last on that voter. */
+  /** The cluster state that was last read on this voter. */
   memoryOf(voter: string): { registry: Registry | null } {
     const memory = this.#memories.get(voter) ?? { registry: null };
     this.#memories.set(voter, memory);
@@ -203,53 +203,56 @@ export class SessionsModel implements VoterSessions {
       host.world.after(1, () => this.emit(lostEvent(voter, attempt, 'unreachable', 'no such host')));
       return;
     }
-    const kept = new Kept(this, host, { voter, attempt, token: witness?.token ?? '' }, server);
-    const { connection } = kept;
-    this.#kept.set(voter, kept);
+    const link = new VoterSession(this, host, { voter, attempt, token: witness?.token ?? '' }, server);
+    const { connection } = link;
+    this.#links.set(voter, link);
     connection.onEnd[0] = () =>
-      host.run(() => this.lose(kept, connection.fatal ?? cutKind(kept), 'the session ended'));
-    this.#watchOpening(kept);
+      host.run(() => this.lose(link, connection.fatal ?? cutKind(link), 'the session ended'));
+    this.#watchOpening(link);
     connection.send(0, () => {
-      // The kernel takes the connection, whatever the server is at.
-      if (server.life !== 'down' && around.network.path(server.machine, host) === 'up') kept.taken = true;
-      server.accept(connection, 'worker', database ?? 'postgres', (result) => this.#answered(kept, result));
+      // The kernel accepts the connection, whatever the server is doing.
+      if (server.life !== 'down' && around.network.path(server.machine, host) === 'up') link.accepted = true;
+      server.accept(connection, 'worker', database ?? 'postgres', (result) => this.#answered(link, result));
     });
   }
 
-  /** Where nobody takes the connection it ends after one poll, else when the server has had several to be ready. */
-  #watchOpening(kept: Kept): void {
+  /**
+   * Gives up after one poll deadline if the connection is not accepted. Otherwise the server gets
+   * `startupPolls` deadlines to become ready.
+   */
+  #watchOpening(link: VoterSession): void {
     const { world, clock, settings } = this.#host;
     const pollMs = pollDeadlineMs(settings) / clock.rate;
-    const giveUp = (detail: string) => this.#host.run(() => this.lose(kept, 'timeout', detail), 'timer');
+    const giveUp = (detail: string) => this.#host.run(() => this.lose(link, 'timeout', detail), 'timer');
     world.after(pollMs, () => {
-      if (kept.session !== null || kept.ended) return;
-      if (!kept.taken) return giveUp('nobody took the connection');
+      if (link.session !== null || link.ended) return;
+      if (!link.accepted) return giveUp('the connection was not accepted');
       world.after((startupPolls - 1) * pollMs, () => {
-        if (kept.session === null) giveUp('the server took too long to be ready');
+        if (link.session === null) giveUp('the server took too long to be ready');
       });
     });
   }
 
-  /** On the server: the answer goes back; then one more round trip for the session's settings. */
-  #answered(kept: Kept, result: Session | LinkFailure): void {
+  /** On the server: sends the answer. One more round trip then applies the session's settings. */
+  #answered(link: VoterSession, result: Session | LinkFailure): void {
     const host = this.#host;
-    const { connection } = kept;
+    const { connection } = link;
     if (typeof result === 'string') {
-      connection.send(1, () => host.run(() => this.lose(kept, result, result)));
+      connection.send(1, () => host.run(() => this.lose(link, result, result)));
       return;
     }
     result.owner = host.goesBy ?? host.name;
-    result.token = kept.token;
+    result.token = link.token;
     connection.send(1, () =>
       host.run(() => {
-        if (kept.ended) return;
+        if (link.ended) return;
         connection.send(0, () =>
-          kept.server.receiveMessage(() =>
+          link.server.receiveMessage(() =>
             connection.send(1, () =>
               host.run(() => {
-                if (kept.ended) return;
-                kept.session = result;
-                this.emit({ kind: 'session-opened', voter: kept.voter, attempt: kept.attempt });
+                if (link.ended) return;
+                link.session = result;
+                this.emit({ kind: 'session-opened', voter: link.voter, attempt: link.attempt });
               }),
             ),
           ),
@@ -259,41 +262,41 @@ export class SessionsModel implements VoterSessions {
   }
 
   close(voter: string): void {
-    const kept = this.#kept.get(voter);
-    if (kept === undefined) return;
-    this.#kept.delete(voter);
-    kept.ended = true;
-    kept.connection.close(0);
+    const link = this.#links.get(voter);
+    if (link === undefined) return;
+    this.#links.delete(voter);
+    link.ended = true;
+    link.connection.close(0);
   }
 
   command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
-    const kept = this.#kept.get(voter);
-    if (kept === undefined || kept.session === null || kept.ended) return;
+    const link = this.#links.get(voter);
+    if (link === undefined || link.session === null || link.ended) return;
     if (changesElsewhere(command) && this.#host.mistakes.has('statements-apart'))
-      return sendApart(this.#host, kept.session, command, deadlineMs, (answer) => {
-        if (!kept.ended) this.emit({ kind: 'answer', voter, id, answer });
+      return sendApart(this.#host, link.session, command, deadlineMs, (answer) => {
+        if (!link.ended) this.emit({ kind: 'answer', voter, id, answer });
       });
-    kept.begin(id, command, deadlineMs, heed);
+    link.begin(id, command, deadlineMs, heed);
   }
 
-  lose(kept: Kept, failure: LinkFailure, detail: string): void {
-    if (kept.ended) return;
-    kept.ended = true;
-    if (this.#kept.get(kept.voter) === kept) this.#kept.delete(kept.voter);
-    kept.connection.close(0);
-    this.emit(lostEvent(kept.voter, kept.attempt, failure, detail));
+  lose(link: VoterSession, failure: LinkFailure, detail: string): void {
+    if (link.ended) return;
+    link.ended = true;
+    if (this.#links.get(link.voter) === link) this.#links.delete(link.voter);
+    link.connection.close(0);
+    this.emit(lostEvent(link.voter, link.attempt, failure, detail));
   }
 
   closeAll(): void {
-    for (const voter of [...this.#kept.keys()]) this.close(voter);
+    for (const voter of [...this.#links.keys()]) this.close(voter);
   }
 
   vanishAll(): void {
-    for (const kept of this.#kept.values()) {
-      kept.ended = true;
-      kept.connection.vanish(0);
+    for (const link of this.#links.values()) {
+      link.ended = true;
+      link.connection.vanish(0);
     }
-    this.#kept.clear();
+    this.#links.clear();
   }
 
   end(): Promise<void> {
@@ -302,9 +305,9 @@ export class SessionsModel implements VoterSessions {
   }
 }
 
-/** Before the session stands an ended connection is a refused one. */
-function cutKind(kept: Kept): LinkFailure {
-  return kept.session === null ? 'refused' : 'cut';
+/** A connection that ends before the session is open counts as refused. */
+function cutKind(link: VoterSession): LinkFailure {
+  return link.session === null ? 'refused' : 'cut';
 }
 
 function lostEvent(voter: string, attempt: number, failure: LinkFailure, detail: string) {

@@ -1,17 +1,18 @@
 /**
- * Write-ahead logs as physical histories. A branch is what one server wrote in one reign; its parent is what it forked
- * from. Timeline *numbers* are a property of branches: two branches may carry the same number, and PostgreSQL then sees
- * no difference. Servers are positions (branch, end). Positions are plain numbers here, Lsn only towards the core.
+ * Write-ahead logs as physical histories. A branch is the WAL that one server wrote during one span as
+ * master, and its parent is the branch that it forked from. Two branches can have the same timeline number,
+ * and PostgreSQL then cannot tell them apart. A server's position is a pair (branch, end). Positions are
+ * plain numbers here, and become an Lsn only for the core.
  */
 import type { Registry } from '../../../src/core/model/types.js';
 
-/** The registry row as one WAL record wrote it. */
+/** The cluster state that one WAL record wrote. */
 export interface RowRecord {
   readonly id: number;
   readonly branch: Branch;
   readonly lsn: number;
   readonly row: Registry;
-  /** A row that its writer had from a witness and took over; null = its own WAL had the newest. */
+  /** The cluster state that the writer adopted from a witness. Null if its own WAL had the newest one. */
   readonly basis: Registry | null;
   readonly flushedBy: Set<string>;
   established: boolean;
@@ -23,10 +24,10 @@ export class Branch {
   readonly parent: Branch | null;
   readonly forkLsn: number;
   readonly writer: string;
-  /** End of what was ever flushed on this branch. */
+  /** The end of all WAL that was ever flushed on this branch. */
   tip: number;
   readonly rows: RowRecord[] = [];
-  /** Highest acknowledged commit on this branch. */
+  /** The highest acknowledged commit on this branch. */
   acked = 0;
 
   constructor(id: number, tli: number, parent: Branch | null, forkLsn: number, writer: string) {
@@ -43,7 +44,7 @@ export class Branch {
   }
 }
 
-/** Does the history of (branch, end) hold the position (other, lsn)? */
+/** Whether the history of (branch, end) contains the position (other, lsn). */
 export function holds(branch: Branch, end: number, other: Branch, lsn: number): boolean {
   let wanted = other;
   while (lsn <= wanted.forkLsn && wanted.parent !== null) wanted = wanted.parent;
@@ -62,7 +63,7 @@ export function branchAt(branch: Branch, lsn: number): Branch {
   return at;
 }
 
-/** How far two histories are physically the same. */
+/** The position up to which two histories are physically the same. */
 export function commonEnd(a: Branch, aEnd: number, b: Branch, bEnd: number): number {
   const ends = new Map<Branch, number>();
   let limit = aEnd;
@@ -79,7 +80,7 @@ export function commonEnd(a: Branch, aEnd: number, b: Branch, bEnd: number): num
   return 0;
 }
 
-/** The newest registry row in a history up to `end`. */
+/** The newest cluster state in a history, up to `end`. */
 export function rowAt(branch: Branch, end: number): RowRecord | null {
   let limit = end;
   for (let at: Branch | null = branch; at !== null; at = at.parent) {
@@ -92,30 +93,30 @@ export function rowAt(branch: Branch, end: number): RowRecord | null {
   return null;
 }
 
-interface Stretch {
+interface TimelineSpan {
   readonly tli: number;
   end: number;
 }
 
-/** History as PostgreSQL knows it: numbers and switch points, oldest first. */
-function numbersOf(branch: Branch, end: number): readonly Stretch[] {
-  const stretches: Stretch[] = [];
+/** A history as PostgreSQL knows it: timeline numbers and switch points, oldest first. */
+function timelinesOf(branch: Branch, end: number): readonly TimelineSpan[] {
+  const spans: TimelineSpan[] = [];
   let limit = end;
   for (let at: Branch | null = branch; at !== null; at = at.parent) {
-    if (stretches[0]?.tli !== at.tli) stretches.unshift({ tli: at.tli, end: limit });
+    if (spans[0]?.tli !== at.tli) spans.unshift({ tli: at.tli, end: limit });
     limit = Math.min(limit, at.forkLsn);
   }
-  return stretches;
+  return spans;
 }
 
-/** Where two histories part by their numbers: what pg_rewind and walsenders believe. */
+/** Where two histories fork according to their timeline numbers. pg_rewind and walsenders go by this. */
 export function commonEndByNumbers(a: Branch, aEnd: number, b: Branch, bEnd: number): number {
-  const ours = numbersOf(a, aEnd);
-  const theirs = numbersOf(b, bEnd);
+  const ours = timelinesOf(a, aEnd);
+  const theirs = timelinesOf(b, bEnd);
   let common = 0;
   for (let i = 0; i < ours.length && i < theirs.length; i++) {
-    const one = ours[i] as Stretch;
-    const two = theirs[i] as Stretch;
+    const one = ours[i] as TimelineSpan;
+    const two = theirs[i] as TimelineSpan;
     if (one.tli !== two.tli) break;
     common = Math.min(one.end, two.end);
     if (one.end !== two.end) break;
@@ -123,9 +124,11 @@ export function commonEndByNumbers(a: Branch, aEnd: number, b: Branch, bEnd: num
   return common;
 }
 
-/** End of timeline `tli` in that history by its numbers; null = not in it. */
+/**
+ * Where timeline `tli` ends in this history, by timeline numbers. Null if the history does not contain it.
+ */
 export function endOfTimeline(branch: Branch, end: number, tli: number): number | null {
-  return numbersOf(branch, end).find((stretch) => stretch.tli === tli)?.end ?? null;
+  return timelinesOf(branch, end).find((span) => span.tli === tli)?.end ?? null;
 }
 
 export function rowName(row: Registry): string {

@@ -1,21 +1,28 @@
-/** Virtual time: a queue of what happens next. True time in ms; every host has its own clock on top (host.ts). */
+/**
+ * Virtual time: a queue of events, in ms of true time. Every host has its own clock on top (host-clock.ts).
+ */
 import type { Random } from './random.js';
 
-/** Children of a place in the heap: a flat one takes fewer steps, and the times lie side by side. */
+/**
+ * The number of children of a heap node. A flat heap takes fewer steps, and siblings are adjacent in memory.
+ */
 const arity = 4;
-/** Seven nodes that elect without success make some ten thousand. */
-const mostASecond = 200_000;
+/**
+ * The limit that detects a busy loop. Seven nodes in failing elections cause some ten thousand events a
+ * second.
+ */
+const maxEventsPerSecond = 200_000;
 
 export class World {
   now = 0;
   readonly random: Random;
-  /** Lines of the transcript; null while nobody reads them. */
+  /** The lines of the transcript, or null if the run is not recorded. */
   readonly transcript: string[] | null;
-  /** Events done so far. */
+  /** The number of events processed so far. */
   count = 0;
-  /** A second began then, after so many events. */
+  /** The time and the event count at the start of the current second. */
   #second = { at: 0, count: 0 };
-  /** Nothing more happens: there is a verdict, and nobody wants to see the rest. */
+  /** Stops the run, because a violation was found and the rest is not needed. */
   halted = false;
   #times = new Float64Array(1024);
   #orders = new Float64Array(1024);
@@ -27,14 +34,14 @@ export class World {
     this.transcript = recording ? [] : null;
   }
 
-  /** Nothing is ever cancelled: actions check for themselves whether they still matter. */
+  /** Schedules an action. Nothing is ever cancelled: each action checks whether it still applies. */
   at(at: number, action: () => void): void {
     let i = this.#actions.length;
     if (i === this.#times.length) this.#grow();
     this.#actions.push(action);
     const times = this.#times;
     const when = Math.max(at, this.now);
-    // Later than all there is of the same time, so that only earlier times are passed.
+    // Sift up past later events only, so that events with the same time stay in order.
     while (i > 0) {
       const parent = ((i - 1) / arity) | 0;
       if ((times[parent] as number) <= when) break;
@@ -65,7 +72,7 @@ export class World {
     this.at(this.now + ms, action);
   }
 
-  /** Takes the first one out: the last one sinks from the top. */
+  /** Removes the earliest event from the heap, and sifts the last one down from the top. */
   #take(): () => void {
     const actions = this.#actions;
     const times = this.#times;
@@ -108,8 +115,8 @@ export class World {
       this.now = at;
       this.count += 1;
       if (at > this.#second.at + 1000) this.#second = { at, count: this.count };
-      else if (this.count > this.#second.count + mostASecond)
-        throw new Error(`more than ${mostASecond} events in a second: something spins`);
+      else if (this.count > this.#second.count + maxEventsPerSecond)
+        throw new Error(`more than ${maxEventsPerSecond} events in a second: a busy loop`);
       this.#take()();
     }
     this.now = until;

@@ -1,4 +1,7 @@
-/** Mistakes about logs, epochs, the synchronous set and membership: mostly something acknowledged that is missing. */
+/**
+ * Mutations of WAL comparison, epochs, the synchronous set and membership. Most of them lose an acknowledged
+ * commit.
+ */
 import { type Mutation, mistakenly, one, unconfirmed } from './mutation.js';
 
 export const mutationsOfData: readonly Mutation[] = [
@@ -141,7 +144,7 @@ export const mutationsOfData: readonly Mutation[] = [
       },
     ],
     hiddenBy:
-      'k members of the set must have flushed the row before it is established, and before witnesses are told of it: a set that is too large only delays. It keeps the epoch from beginning degraded where it need not',
+      'k members of R must flush the cluster state before it is established or sent to a witness, so a set that is too large only causes a delay. The rule stays because it keeps an epoch from starting degraded without need.',
     play: 'I15 the new epoch',
     caughtBy: ['S2', 'S4'],
   },
@@ -244,7 +247,7 @@ export const mutationsOfData: readonly Mutation[] = [
     ],
     inModel: (cluster) => mistakenly(cluster, 'rejoin-blind'),
     hiddenBy:
-      'a node that was counted in a later election does not come back at all, and its server is looked at once more when it is stopped: an election may count it in between, so all three are kept',
+      'A node that took part in a later election does not rejoin, and its ballot is checked again once its server has stopped. All three rules stay, because an election may count the node in between.',
     play: 'I7 a node is',
     caughtBy: ['S3'],
   },

@@ -1,6 +1,6 @@
 /**
- * The mistake that I5 excludes: what a worker does to another server travels apart from the session that holds its vote, as
- * one message on a connection of its own. Nothing ends it with the vote: a cut may deliver it long after.
+ * The mutation that I5 excludes: a worker changes another server on a separate connection, not on the session
+ * that holds the vote. The statement does not die with the vote, so a cut can deliver it much later.
  */
 import type { Command } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
@@ -35,7 +35,7 @@ export function sendApart(
 
 function atOnce(steps: ReturnType<typeof runCommand>): Answer | null {
   try {
-    // More steps than any has: it waits for a lock, which takes time.
+    // No command has this many steps, unless it waits for a lock. Such a command gets no answer.
     for (let step = 0; step < 1000; step++) {
       const { done, value } = steps.next();
       if (done === true) return value;

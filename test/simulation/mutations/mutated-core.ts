@@ -1,6 +1,6 @@
 /**
- * A build of the core with one deliberate mistake in it: the compiled files copied to a temporary folder, one text replaced
- * that must be there exactly once. Production code has no switches for this.
+ * Builds a mutated core. It copies the compiled files to a temporary folder and replaces texts that must each
+ * occur exactly once. Production code therefore needs no switches for mutations.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { WorkerClass } from '../model/host.js';
 
 export interface Replacement {
-  /** Compiled file below src, such as core/lease.js. */
+  /** The compiled file relative to src, such as core/lease/lease.js. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
@@ -33,7 +33,8 @@ export async function mutatedCore(replacements: readonly Replacement[]): Promise
       const path = join(folder, file);
       const text = readFileSync(path, 'utf8');
       const found = text.split(find).length - 1;
-      if (found !== 1) throw new Error(`the text to mutate is ${found} times in ${file}: ${find}`);
+      if (found !== 1)
+        throw new Error(`the text to mutate must occur once in ${file}, but occurs ${found} times: ${find}`);
       writeFileSync(
         path,
         text.replace(find, () => replace),

@@ -1,4 +1,4 @@
-/** What a deliberate mistake is, and in which clusters it shows soonest. Lists: mutations-of-data.ts, mutations-of-votes.ts. */
+/** The type of a mutation, and parts that several mutations share. mutations.ts has the list. */
 
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Fault, FaultKind } from '../faults/fault-plan.js';
@@ -9,34 +9,34 @@ import type { Replacement } from './mutated-core.js';
 
 export interface Mutation {
   readonly name: string;
-  /** The schedule of the protocol's review that the rule answers, where there is one. */
+  /** The reference schedule that needs this rule, if there is one (docs/internals/testing.md). */
   readonly schedule?: string;
   readonly replacements: readonly Replacement[];
-  /** Without the guard, which would hide the mistake: the worker must be right by itself. */
+  /** Runs without the guard, which would hide the mutation. The worker must be correct by itself. */
   readonly unguarded?: boolean;
-  /** Rules of which one must be reported. */
+  /** The checkers of which one must report a violation. */
   readonly caughtBy: readonly string[];
-  /** Clusters in which the mistake shows soonest. */
+  /** This and the following fields describe the runs in which the mutation shows soonest. */
   readonly nodes?: number;
   readonly wish?: 'off' | 'one' | 'two';
   readonly kinds?: readonly FaultKind[];
-  /** Decisions at which faults strike. */
+  /** The decisions at which faults strike. */
   readonly ambushCodes?: readonly ReasonCode[];
   readonly latencyMs?: number;
   readonly settings?: Partial<Topology['settings']>;
   readonly aims?: readonly Fault['aim'][];
-  /** What operators do meanwhile, several times; otherwise as the seed says. */
+  /** The operations that operators perform, several times. By default, the seed decides. */
   readonly operations?: readonly OperatorPlan['kind'][];
   /**
-   * Part of the name of the play (scenarios/) in which a checker reports it, where random faults hardly ever come so far: a
-   * play stays what it is when the model changes, a seed does not.
+   * Part of the name of the scenario (in scenarios/) that exposes the mutation. Use it where random faults
+   * hardly ever reach the rule. A scenario stays the same when the model changes, but a seed does not.
    */
   readonly play?: string;
-  /** Seeds known to show it, tried first; where there is no play. */
+  /** Seeds that are known to expose the mutation. They are tried first if there is no scenario. */
   readonly seeds?: readonly number[];
-  /** What carries the rule is no part of the core: the same mistake in the model of it. */
+  /** Mutates the model, for a rule that is enforced outside the core. */
   readonly inModel?: (cluster: Cluster) => void;
-  /** Another rule hides the mistake, so it is taken out as well: which, and why both are kept. */
+  /** A second rule that hides the mutation and is removed too, and why the core keeps both. */
   readonly hiddenBy?: string;
 }
 
@@ -44,18 +44,18 @@ export const one = (file: string, find: string, replace: string): readonly Repla
   { file, find, replace },
 ];
 
-/** That mistake in what carries decisions out, on every host. */
+/** Applies an adapter mutation on every host. */
 export function mistakenly(cluster: Cluster, mistake: Mistake): void {
   for (const host of cluster.hosts) host.mistakes.add(mistake);
 }
 
-/** What `unguarded` takes out. */
+/** The replacement that `unguarded` applies. */
 export const noGuard = one('worker/worker.js', 'this.#ports.guard?.tell(guardOrder(this.#keeper));', '');
 
-/** A row counts as soon as it is on a majority, whatever has become of the votes. */
+/** A cluster state counts as soon as it is on a majority, even if the votes are lost. */
 export const unconfirmed = one('core/replication/confirmation.js', 'answered >= neededVotes(k)', 'true');
 
-/** A witness gets a row whatever its ballot. */
+/** A witness gets a cluster state regardless of its ballot. */
 export const rowBelowBallot = one('core/lease/witness.js', '(link.obs?.ballot ?? 0) <= row.epoch', 'true');
 
 export const cuts: readonly FaultKind[] = [

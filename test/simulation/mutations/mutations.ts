@@ -1,6 +1,6 @@
 /**
- * Deliberate mistakes, each the removal of one rule of the protocol, and what must notice it. A checker that lets one of
- * them pass is worth nothing. Texts are those of the compiled core. Run by mutations.test.ts.
+ * All mutations. Each removes one rule of the protocol and names the checkers that must notice. The texts
+ * match the compiled core. mutations.test.ts runs them.
  */
 
 import { type RunOptions, topologyOf } from '../runs/run.js';
@@ -9,12 +9,12 @@ import type { Replacement } from './mutated-core.js';
 import { type Mutation, noGuard } from './mutation.js';
 import { mutationsOfPlannedWork } from './planned-work.js';
 import { mutationsOfVotes } from './votes.js';
-import { mutationsOfRest } from './witnesses-and-adapters.js';
+import { mutationsOfWitnessesAndAdapters } from './witnesses-and-adapters.js';
 
 export const mutations: readonly Mutation[] = [
   ...mutationsOfVotes,
   ...mutationsOfData,
-  ...mutationsOfRest,
+  ...mutationsOfWitnessesAndAdapters,
   ...mutationsOfPlannedWork,
 ];
 
@@ -24,18 +24,18 @@ export function mutationNamed(text: string): Mutation {
   return found;
 }
 
-/** Everything that is replaced in the core for it. */
+/** All replacements in the core that this mutation needs. */
 export function replacementsOf({ replacements, unguarded }: Mutation): readonly Replacement[] {
   return unguarded === true ? [...replacements, ...noGuard] : replacements;
 }
 
-/** A run in which that mistake shows sooner than in any other cluster. */
+/** The options of a run in which this mutation shows soonest. */
 export function optionsFor(mutation: Mutation, seed: number): Omit<RunOptions, 'workerClass'> {
   const drawn = topologyOf(seed);
   const nodes = mutation.nodes ?? drawn.nodes;
   const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`).join(', ');
-  const wishes = { off: '', one: `ANY 1 (${names})`, two: `ANY 2 (${names})` };
-  const wish = mutation.wish === undefined ? `ANY 1 (${names})` : wishes[mutation.wish];
+  const syncSettings = { off: '', one: `ANY 1 (${names})`, two: `ANY 2 (${names})` };
+  const wish = mutation.wish === undefined ? `ANY 1 (${names})` : syncSettings[mutation.wish];
   const latencyMs = mutation.latencyMs ?? drawn.latencyMs;
   return {
     seed,

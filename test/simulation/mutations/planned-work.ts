@@ -1,4 +1,4 @@
-/** Mistakes about switchovers and pauses. */
+/** Mutations of switchovers and pauses. */
 import { cuts, type Mutation, mistakenly, one } from './mutation.js';
 
 export const mutationsOfPlannedWork: readonly Mutation[] = [

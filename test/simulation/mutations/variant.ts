@@ -1,4 +1,6 @@
-/** Which core runs in which clusters: the real one as the seed says, or a mutation, or the real one where a mutation would show. */
+/**
+ * Selects the core and the runs of a soak: the real core, a mutation, or the real core in a mutation's runs.
+ */
 import { Worker } from '../../../src/worker/worker.js';
 import { underStorms } from '../faults/storm-plan.js';
 import type { RunOptions } from '../runs/run.js';
@@ -6,10 +8,10 @@ import { mutatedCore } from './mutated-core.js';
 import { mutationNamed, optionsFor, replacementsOf } from './mutations.js';
 
 export interface Variant {
-  /** Part of a mutation's name; null = none. */
+  /** Part of a mutation's name, or null for the real core. */
   readonly mutation: string | null;
   readonly like: string | null;
-  /** Under storms in the place of other faults. */
+  /** Runs storms instead of the ordinary faults. */
   readonly storms: boolean;
 }
 
@@ -33,7 +35,7 @@ export async function prepare({ mutation, like, storms }: Variant): Promise<Prep
   };
 }
 
-/** What to type to see that run again. */
+/** The command that repeats this run. */
 export function replayLine(
   seed: number,
   { mutation, like, storms }: Variant,

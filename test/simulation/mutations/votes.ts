@@ -1,4 +1,4 @@
-/** Mistakes about votes, the lease, fencing and the guard: mostly two masters at one time. */
+/** Mutations of votes, the lease, fencing and the guard. Most of them lead to two masters at once. */
 
 import { noProof, noticeUnheeded, noWait, sightsAlone } from '../scenarios/waits.js';
 import { cuts, type Mutation, noGuard, one } from './mutation.js';
@@ -11,7 +11,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       ...noProof,
     ],
     hiddenBy:
-      'the proof that a lease is over, which is waited for with sync off only, and rests on this rule',
+      'With sync off, a candidate waits for proof that the old lease has ended. That proof rests on this rule.',
     unguarded: true,
     play: 'I1 the answer',
     caughtBy: ['S1'],
@@ -136,7 +136,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       ...one('core/roles/standby.js', 'else if (own.vote !== null) {', 'else if (false) {'),
     ],
     hiddenBy:
-      'a standby that is in no election gives the vote of its own server back; both are kept, since the first frees all votes at once',
+      'A standby outside an election frees the vote of its local server. Both rules stay, because only the first frees all votes at once.',
     play: 'B4 a blocked candidate',
     caughtBy: ['L1'],
   },
@@ -206,7 +206,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       ...one('core/roles/master.js', 'if (isStuck(k, turn, m))', 'if (false)'),
     ],
     hiddenBy:
-      'a master that sees the row of a newer epoch ends its server, and one whose change gets to no majority asks for its votes anew; all are kept, since until then it would change what it holds no lease for',
+      'A master fences its server when it sees a newer epoch, and claims again when a change reaches no majority. All three rules stay, because until then it would make changes without the lease.',
     unguarded: true,
     play: 'I20 the master is cut off',
     caughtBy: ['S1', 'S2', 'S3', 'S4', 'L1'],

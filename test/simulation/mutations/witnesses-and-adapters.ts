@@ -1,9 +1,12 @@
-/** Mistakes about witnesses, and about what carries the decisions out: statements on other servers, marks in files, rows that move back. */
+/**
+ * Mutations of witnesses and adapters: statements on other servers, fence files, and cluster states that move
+ * back.
+ */
 
 import { noProof, sightsAlone } from '../scenarios/waits.js';
 import { type Mutation, mistakenly, one } from './mutation.js';
 
-export const mutationsOfRest: readonly Mutation[] = [
+export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
   {
     name: 'statements travel apart from the session that holds the vote',
     schedule: 'A5',
@@ -19,7 +22,8 @@ export const mutationsOfRest: readonly Mutation[] = [
       mistakenly(cluster, 'statements-apart');
       for (const witness of cluster.witnesses) witness.movesBack = true;
     },
-    hiddenBy: 'a late statement dies with the session of the vote (I5); the database does not rely on that',
+    hiddenBy:
+      'A late statement dies with the session that held the vote (I5). The database does not rely on that.',
     play: 'I9 the row',
     caughtBy: ['S3'],
   },
@@ -39,7 +43,7 @@ export const mutationsOfRest: readonly Mutation[] = [
       ...one('core/roles/standby.js', 'restUnderHold(k, turn, role, obs);', ''),
     ],
     hiddenBy:
-      'a standby sees to its hold itself when its row wishes sync; the master does so as soon as it has written that row',
+      'A standby sets its own commit hold when its cluster state has sync on. The master also sets it as soon as it has written that cluster state.',
     play: 'A2 the checkpointer is in long fsyncs when a standby is promoted',
     caughtBy: ['S4'],
   },

@@ -1,4 +1,6 @@
-/** One seed again: its transcript, and the search for a smaller run that breaks the same rule. */
+/**
+ * Replays one seed and prints its transcript. It can also search for a smaller run that breaks the same rule.
+ */
 import { describeFault } from '../faults/fault-plan.js';
 import { prepare, replayLine, type Variant } from '../mutations/variant.js';
 import { type RunOptions, type RunResult, run } from './run.js';
@@ -7,7 +9,7 @@ import { shrink } from './shrink.js';
 export interface ReplayOptions {
   readonly seed: number;
   readonly variant: Variant;
-  /** Numbers of faults and operations, '1,4'; '-' = none; null = all of the plan. */
+  /** The numbers of the faults and operations to keep, such as '1,4'. '-' keeps none, and null keeps all. */
   readonly only: string | null;
   readonly operations: string | null;
   readonly shrink: boolean;
@@ -17,24 +19,24 @@ function numbers(text: string): readonly number[] {
   return text === '-' ? [] : text.split(',').map(Number);
 }
 
-/** True when a rule was broken. */
-export async function replay(asked: ReplayOptions): Promise<boolean> {
-  const prepared = await prepare(asked.variant);
+/** Returns true if a rule was broken. */
+export async function replay(request: ReplayOptions): Promise<boolean> {
+  const prepared = await prepare(request.variant);
   try {
     const options: RunOptions = {
-      ...prepared.optionsOf(asked.seed),
-      ...(asked.only === null ? {} : { only: numbers(asked.only) }),
-      ...(asked.operations === null ? {} : { onlyOperations: numbers(asked.operations) }),
+      ...prepared.optionsOf(request.seed),
+      ...(request.only === null ? {} : { only: numbers(request.only) }),
+      ...(request.operations === null ? {} : { onlyOperations: numbers(request.operations) }),
     };
     const result = run({ ...options, recording: true });
     const [first] = result.violations;
-    if (!asked.shrink || first === undefined) {
+    if (!request.shrink || first === undefined) {
       print(result, options);
       return first !== undefined;
     }
     const smaller = shrink(options, first.rule);
     print(run({ ...options, ...smaller, recording: true, stopAtFirst: true }), { ...options, ...smaller });
-    console.log(`\n${replayLine(asked.seed, asked.variant, smaller.only, smaller.onlyOperations)}`);
+    console.log(`\n${replayLine(request.seed, request.variant, smaller.only, smaller.onlyOperations)}`);
     return true;
   } finally {
     prepared.remove();

@@ -1,4 +1,6 @@
-/** One run: a cluster from a seed, faults, an end in which everything is whole again, and the verdict. */
+/**
+ * One run: builds a cluster from a seed, injects faults, heals them, and checks that the cluster recovers.
+ */
 
 import { openRequest, pauseOf } from '../../../src/core/model/plan.js';
 import { failoverTimeMs } from '../../../src/core/model/types.js';
@@ -10,8 +12,8 @@ import {
   addWitness,
   endPlannedWork,
   type OperatorPlan,
+  planFailoverRequests,
   planOperators,
-  planWords,
   scheduleOperators,
 } from '../faults/operators.js';
 import { bringBack } from '../faults/witness-faults.js';
@@ -25,20 +27,20 @@ import { neverLeads } from '../scenarios/setting.js';
 export interface RunOptions {
   readonly seed: number;
   readonly workerClass: WorkerClass;
-  /** Done to the cluster before it starts: a mistake in the model. */
+  /** Applied to the cluster before it starts, to mutate the model. */
   readonly prepare?: (cluster: Cluster) => void;
   readonly recording?: boolean;
-  /** The first violation is enough. */
+  /** Stops the run at the first violation. */
   readonly stopAtFirst?: boolean;
-  /** Only these faults of the plan, by place: for repeating a run with fewer. */
+  /** The indexes of the planned faults to keep, for repeating a run with fewer. */
   readonly only?: readonly number[];
   readonly topology?: Topology;
   readonly faults?: readonly Fault[];
   readonly plan?: Partial<PlanOptions>;
   readonly operators?: boolean;
-  /** Only these operations of the operators' plan, by place. */
+  /** The indexes of the planned operations to keep. */
   readonly onlyOperations?: readonly number[];
-  /** Operators do these, several times. */
+  /** The kinds of operation that operators perform, several times. */
   readonly operationKinds?: readonly OperatorPlan['kind'][];
 }
 
@@ -54,13 +56,16 @@ export interface RunResult {
 
 export const faultsFrom = 30_000;
 
-/** When operators look after nodes that cannot help themselves. */
+/** After this time, operators repair the nodes that cannot recover by themselves. */
 const operatorAfterMs = 120_000;
-/** When they bring a witness back whose place another server has, if nobody can be master without it. */
+/** After this time, operators restore a replaced witness if no node can be master without it. */
 const witnessAfterMs = 40_000;
-/** After the end of all faults: how long until writes are taken, and until everything is as wished; and some T. */
+/**
+ * How long after the last fault writes must resume, and the cluster must be healthy. `boundInT` times T is
+ * added to both.
+ */
 const writesBoundMs = 75_000;
-const wholeBoundMs = 375_000;
+const healthyBoundMs = 375_000;
 const boundInT = 3;
 
 const paces = {
@@ -72,21 +77,21 @@ const paces = {
 export function topologyOf(seed: number): Topology {
   const random = new Random(seed, 2);
   const nodes = random.pick([2, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7]);
-  // Two nodes need one; an even number is best made odd; more are possible.
+  // Two nodes need a witness, and an even number benefits from one. Extra witnesses are allowed.
   const witnesses = random.pick(nodes === 2 ? [1, 1, 1, 3] : nodes === 4 ? [0, 1, 1] : [0, 0, 0, 0, 1, 2]);
   const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`).join(', ');
-  const wishes = ['', `ANY 1 (${names})`, `ANY 1 (${names})`, `FIRST 1 (${names})`];
-  if (nodes > 3) wishes.push(`ANY 2 (${names})`, `FIRST 2 (${names})`, 'ANY 1 (n1, n2, n3)');
-  else wishes.push(`ANY 2 (${names})`);
+  const syncSettings = ['', `ANY 1 (${names})`, `ANY 1 (${names})`, `FIRST 1 (${names})`];
+  if (nodes > 3) syncSettings.push(`ANY 2 (${names})`, `FIRST 2 (${names})`, 'ANY 1 (n1, n2, n3)');
+  else syncSettings.push(`ANY 2 (${names})`);
   const quorum = random.pick(['auto', 'strict'] as const);
   const pace = random.pick([paces.quick, paces.usual, paces.usual, paces.slow]);
-  // From numbers of its own, so that the other half of the seeds stays as it was.
+  // Use a separate random stream, so that this choice does not change the others.
   const poolPauseMs = new Random(seed, 5).pick([0, 5000]);
   return {
     nodes,
     witnesses,
-    wish: random.pick(wishes),
-    // While the only witness of two nodes is replaced, auto would mean: no guarantees.
+    wish: random.pick(syncSettings),
+    // With two nodes, `auto` would give no guarantees while the only witness is being replaced.
     settings: { ...defaultSettings, ...pace, quorum: nodes === 2 ? 'strict' : quorum, poolPauseMs },
     latencyMs: random.pick([0.2, 0.3, 0.5, 2, 15]),
     clockError: random.pick([0, 0.001, 0.015]),
@@ -97,7 +102,7 @@ export function run(options: RunOptions): RunResult {
   const { seed } = options;
   const topology = options.topology ?? topologyOf(seed);
   const cluster = new ClusterClass(topology, seed, options.workerClass, options.recording ?? false);
-  // From numbers of its own, as the pause of the pool.
+  // Use separate random streams, so that these choices do not change the others.
   const clientsNotify = new Random(seed, 6).chance(0.25);
   const readsArchive = new Random(seed, 7).chance(0.25);
   for (const { server } of cluster.hosts) {
@@ -118,7 +123,7 @@ export function run(options: RunOptions): RunResult {
       ? []
       : [
           ...planOperators(new Random(seed, 4), topology, planned, until, options.operationKinds),
-          ...planWords(new Random(seed, 9), topology, planned),
+          ...planFailoverRequests(new Random(seed, 9), topology, planned),
         ];
   const onlyOperations = options.onlyOperations === undefined ? null : new Set(options.onlyOperations);
   cluster.start();
@@ -131,7 +136,7 @@ export function run(options: RunOptions): RunResult {
     healAll(cluster);
     judgeEnd(cluster, Math.max(0, ...chosen.map(({ at }) => at)));
   } catch (error) {
-    // Something spins, or the model itself broke: a failure of this seed like any other.
+    // A busy loop or an error in the model fails this seed like any other violation.
     cluster.watcher.violate('X1', error instanceof Error ? error.message : String(error));
   }
   return {
@@ -145,13 +150,13 @@ export function run(options: RunOptions): RunResult {
   };
 }
 
-/** In one cluster of five some standbys, or all, may never lead. */
+/** In one cluster of five, some or all standbys get priority 0. */
 function drawPriorities({ hosts }: Cluster, random: Random): void {
   if (!random.chance(0.2)) return;
   for (const host of hosts.slice(random.integer(1, hosts.length - 1))) neverLeads(host);
 }
 
-/** A few bursts, close to each other or not; before one of them often a long time in which nothing happens. */
+/** Plans a few bursts at varying distances. In half of the runs, a long quiet period precedes one of them. */
 function planFor(random: Random, { nodes, settings }: Topology): PlanOptions {
   const bursts = random.integer(2, 6);
   const quietMs = random.between(20, 200) * settings.keepaliveTimeMs;
@@ -166,8 +171,9 @@ function planFor(random: Random, { nodes, settings }: Topology): PlanOptions {
 }
 
 /**
- * L1: one master takes writes soon; a while later every node follows it and synchronous replication is as wished. It stays so
- * from then on, but not before the last operator is done: a witness that is added anew is a voter when it is lease_ttl old.
+ * Checks L1: one master soon accepts writes. A while later, every node follows it and sync is as configured.
+ * The cluster must then stay healthy. That is required only after the last operation, because a newly added
+ * witness becomes a voter only when it is lease_ttl old.
  */
 export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
   const { world, watcher } = cluster;
@@ -175,19 +181,19 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
   const { settings } = cluster.topology;
   const graceMs = boundInT * settings.keepaliveTimeMs * settings.keepaliveCount;
   const step = 5000;
-  // Another server in the place of a witness is a fault that lasts until people end it.
+  // A replaced witness is a fault that lasts until an operator fixes it.
   let lastFaultAt = healed;
   let writesAt = -1;
-  let wholeAt = -1;
-  while (world.now < healed + wholeBoundMs + graceMs && wholeAt < 0 && watcher.violations.length === 0) {
+  let healthyAt = -1;
+  while (world.now < healed + healthyBoundMs + graceMs && healthyAt < 0 && watcher.violations.length === 0) {
     cluster.hurry(step);
     endPlannedWork(cluster);
     world.runUntil(world.now + step);
     const writes = watcher.lastAcknowledged > world.now - step - 4000 && watcher.lastAcknowledged > healed;
-    // A paused master goes on without a majority, and cannot end the pause without one.
+    // A paused master continues without a majority, but cannot end the pause without one.
     if (world.now > healed + witnessAfterMs && (!writes || isPaused(cluster)))
       for (const witness of cluster.witnesses) if (bringBack(witness)) lastFaultAt = world.now;
-    if (world.now > healed + operatorAfterMs) mendBroken(cluster);
+    if (world.now > healed + operatorAfterMs) repairAsOperator(cluster);
     if (writes && writesAt < 0) writesAt = world.now;
     if (writesAt < 0 && world.now > lastFaultAt + writesBoundMs + graceMs) {
       watcher.violate(
@@ -196,30 +202,31 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
       );
       return;
     }
-    if (writes && world.now > operatorsUntil && problemOf(cluster) === null) wholeAt = world.now;
+    if (writes && world.now > operatorsUntil && problemOf(cluster) === null) healthyAt = world.now;
   }
   if (watcher.violations.length > 0) return;
-  if (wholeAt < 0) {
+  if (healthyAt < 0) {
     watcher.violate('L1', `${problemOf(cluster) ?? 'no writes'}: ${describe(cluster)}`);
     return;
   }
-  // And it stays so.
-  // The first row may not be on a majority yet, where all faults came before the first lease.
+  // The cluster must stay healthy. If all faults came before the first lease, the first cluster state may not
+  // be on a majority yet.
   const epoch = watcher.established?.row.epoch ?? cluster.writable[0]?.server.row?.epoch;
   world.runUntil(world.now + 30_000);
   const problem = problemOf(cluster);
-  if (problem !== null) watcher.violate('L1', `did not stay whole: ${problem}: ${describe(cluster)}`);
+  if (problem !== null)
+    watcher.violate('L1', `the cluster did not stay healthy: ${problem}: ${describe(cluster)}`);
   if ((watcher.established?.row.epoch ?? epoch) !== epoch)
-    watcher.violate('L2', `epoch ${epoch} ended without a cause: ${describe(cluster)}`);
+    watcher.violate('L2', `epoch ${epoch} ended although there was no fault: ${describe(cluster)}`);
   const master = cluster.writable[0];
   if (master !== undefined) watcher.atEnd(master.server);
 }
 
 /**
- * A worker that starts beside data half rewound knows nothing of the cluster (the registry is in those data): an operator
- * gives it a fresh copy.
+ * Makes the repairs that need an operator. For example, a half-rewound node gets a fresh copy: its worker
+ * knows nothing of the cluster, because the registry is in the damaged data.
  */
-function mendBroken(cluster: Cluster): void {
+function repairAsOperator(cluster: Cluster): void {
   const master = cluster.writable[0]?.server;
   if (master === undefined) return;
   const registered = master.row?.nodes ?? [];
@@ -234,7 +241,8 @@ function mendBroken(cluster: Cluster): void {
   const left = voters.filter(({ name }) => replaced.every((witness) => witness.name !== name));
   const noneToSpare = left.length <= Math.floor(voters.length / 2) + 1;
   for (const { server } of cluster.hosts) {
-    // Where every vote is needed nobody may leave for a copy (docs/internals/gaps.md): people make it, and writes stop for that time.
+    // If every vote is needed, no node may leave for a copy (docs/internals/gaps.md). An operator makes the
+    // copy, and writes stop during it.
     const follows = holds(master.branch, master.end, server.branch, server.end);
     const needsCopy = !follows || server.end < master.recovery.walFrom || server.configuration.fenced;
     if (noneToSpare && server.inRecovery && server.life === 'up' && needsCopy) {
@@ -242,7 +250,7 @@ function mendBroken(cluster: Cluster): void {
       server.broken = true;
     }
     if (server.life !== 'down') continue;
-    // Stopped by an operator.
+    // An operator has stopped this server.
     if (!server.broken && server.cleanShutdown) server.start();
     if (!server.broken) continue;
     server.say('gets a fresh copy from an operator');
@@ -260,14 +268,14 @@ function isPaused(cluster: Cluster): boolean {
   return pauseOf(cluster.writable[0]?.server.row ?? null) !== null;
 }
 
-/** What is not yet as it should be; null = all is. */
+/** Describes why the cluster is not healthy yet, or returns null if it is. */
 export function problemOf(cluster: Cluster): string | null {
   const { writable } = cluster;
   const master = writable[0];
   if (master === undefined || writable.length > 1) return `${writable.length} servers are writable`;
   const row = master.server.row;
   if (row === null || row.master !== master.name)
-    return `${master.name} is writable, the registry says ${row?.master}`;
+    return `${master.name} is writable, but the registry names ${row?.master} as master`;
   const request = openRequest(row);
   if (pauseOf(row) !== null) return 'the cluster is paused';
   if (cluster.pool.paused) return 'PgBouncer is paused';
@@ -285,26 +293,27 @@ export function problemOf(cluster: Cluster): string | null {
   const voters = row.voters.map((voter) => voter.name);
   if (voters.length !== registered.size || voters.some((name) => !registered.has(name)))
     return `voters are ${voters.join(', ')}, nodes are ${[...registered].join(', ')}`;
-  const wished = syncSetting(row.syncWish).names.filter(
+  const configured = syncSetting(row.syncWish).names.filter(
     (name) => name !== master.name && registered.has(name),
   );
-  if (row.syncNeeded < Math.min(row.syncWished, wished.length))
-    return `sync is ${row.syncNeeded} of ${row.syncWished} wished`;
+  if (row.syncNeeded < Math.min(row.syncWished, configured.length))
+    return `k is ${row.syncNeeded}, but ${row.syncWished} is configured`;
   const unheld = voters.find((name) => !holdsVote(cluster, master, name));
   return unheld === undefined
     ? null
-    : `${master.name} does not hold the vote of ${unheld} on a whole session`;
+    : `${master.name} does not hold the vote of ${unheld} on a working session`;
 }
 
 /**
- * As the voter has it. The master may not know yet that the session is gone, or wait for a statement that TCP sends again in as
- * long a time as the cut lasted: the fault goes on for this vote (and so for a stream). With another vote gone (a server that
- * has just started gives none), the lease then ends after the last fault, by it.
+ * Whether the master holds this vote, as the voter sees it. The master may not know yet that its session is
+ * gone. It may also wait for a TCP retransmission, which can take as long as the cut lasted. In both cases
+ * the fault continues for this vote, and likewise for a stream. If another vote is missing too (a newly
+ * started server grants none), the lease can then lapse after the last fault has ended.
  */
 function holdsVote(cluster: Cluster, master: Host, voter: string): boolean {
   const server = cluster.serverNamed(voter);
   if (server === undefined) return false;
-  // The lock of one that is too young is taken to see whether it is free, and given back at once.
+  // On a server that is too young to vote, the worker takes the lock only to test it, and frees it at once.
   const isYoung = cluster.world.now - server.bornAt < cluster.topology.settings.leaseTtlMs;
   if (isYoung && server !== master.server) return false;
   return [...server.sessions].some(({ owner, locked, connection }) => {

@@ -1,4 +1,4 @@
-/** Delta debugging: the fewest faults and operations of a run's plan that still break the same rule. */
+/** Delta debugging: finds the fewest faults and operations of a run that still break the same rule. */
 import { type RunOptions, run } from './run.js';
 
 export interface Shrunk {
@@ -6,7 +6,7 @@ export interface Shrunk {
   readonly onlyOperations: readonly number[];
 }
 
-/** Leaves out parts, half of them at first, single ones at last, as long as `fails` says that it still does. */
+/** Removes chunks of `items`, from halves down to single items, as long as `fails` stays true. */
 export function smallest(
   items: readonly number[],
   fails: (kept: readonly number[]) => boolean,

@@ -1,4 +1,7 @@
-/** Many seeds in one or more threads: each takes every n-th seed, the main thread adds up. */
+/**
+ * Runs many seeds in threads. Each of n threads takes every n-th seed, and the main thread adds up the
+ * results.
+ */
 import { randomInt } from 'node:crypto';
 import { type MessagePort, Worker as Thread } from 'node:worker_threads';
 import { prepare, replayLine, type Variant } from '../mutations/variant.js';
@@ -7,7 +10,7 @@ import { run } from './run.js';
 export interface SoakOptions {
   readonly script: URL;
   readonly jobs: number;
-  /** How many; null = for so many minutes. */
+  /** How many seeds to run. If null, `minutes` limits the run. */
   readonly seeds: number | null;
   readonly minutes: number;
   readonly from: number | null;
@@ -22,28 +25,28 @@ interface ThreadTask {
   readonly variant: Variant;
 }
 
-/** What a thread has done since it last said so. */
+/** What a thread has done since its last report. */
 interface Progress {
   readonly runs: number;
   readonly simulatedMs: number;
   readonly faults: number;
-  readonly wrong: readonly string[];
+  readonly failures: readonly string[];
 }
 
-/** Said so often at most. */
+/** The minimum interval between the reports of a thread. */
 const reportMs = 500;
 const totalsEveryMs = 60_000;
-/** Nearly all that is made in a run is garbage at once: a large young generation copies little of it. */
+/** Most objects of a run are short-lived, so a large young generation saves copying. */
 const youngMb = 64;
 
 /** Returns how many seeds had a violation. */
 export async function soak(options: SoakOptions): Promise<number> {
   const from = options.from ?? randomInt(1_000_000, 1_000_000_000);
-  console.log(`from seed ${from} on`);
+  console.log(`starting at seed ${from}`);
   const began = performance.now();
-  const total = { runs: 0, simulatedMs: 0, faults: 0, wrong: 0 };
-  const say = () => console.log(totals(total, performance.now() - began));
-  const timer = setInterval(say, totalsEveryMs);
+  const total = { runs: 0, simulatedMs: 0, faults: 0, failures: 0 };
+  const report = () => console.log(totals(total, performance.now() - began));
+  const timer = setInterval(report, totalsEveryMs);
   const threads = Array.from({ length: options.jobs }, (_, i) => {
     const workerData: ThreadTask = {
       first: from + i,
@@ -60,8 +63,8 @@ export async function soak(options: SoakOptions): Promise<number> {
       total.runs += progress.runs;
       total.simulatedMs += progress.simulatedMs;
       total.faults += progress.faults;
-      total.wrong += progress.wrong.length;
-      for (const line of progress.wrong) console.log(line);
+      total.failures += progress.failures.length;
+      for (const line of progress.failures) console.log(line);
     });
     return new Promise<void>((resolve, reject) => {
       thread.once('error', reject);
@@ -73,31 +76,31 @@ export async function soak(options: SoakOptions): Promise<number> {
   } finally {
     clearInterval(timer);
   }
-  say();
-  return total.wrong;
+  report();
+  return total.failures;
 }
 
 function totals(
-  total: { runs: number; simulatedMs: number; faults: number; wrong: number },
+  total: { runs: number; simulatedMs: number; faults: number; failures: number },
   ms: number,
 ): string {
   const perMinute = (count: number) => ((count * 60_000) / ms).toFixed(0);
   const hours = total.simulatedMs / 3_600_000;
   return (
-    `${total.runs} seeds, ${total.wrong} with a violation, ${hours.toFixed(0)} cluster-hours, ${total.faults} faults; ` +
-    `a minute: ${perMinute(total.runs)} seeds, ${perMinute(hours)} hours, ${perMinute(total.faults)} faults`
+    `${total.runs} seeds, ${total.failures} with a violation, ${hours.toFixed(0)} cluster-hours, ${total.faults} faults; ` +
+    `per minute: ${perMinute(total.runs)} seeds, ${perMinute(hours)} cluster-hours, ${perMinute(total.faults)} faults`
   );
 }
 
-/** The thread's side. */
+/** The body of a thread. */
 export async function soakThread(port: MessagePort | null, task: ThreadTask): Promise<void> {
   const prepared = await prepare(task.variant);
-  let since = { runs: 0, simulatedMs: 0, faults: 0, wrong: [] as string[] };
-  let saidAt = performance.now();
-  const say = () => {
+  let since = { runs: 0, simulatedMs: 0, faults: 0, failures: [] as string[] };
+  let reportedAt = performance.now();
+  const report = () => {
     port?.postMessage(since satisfies Progress);
-    since = { runs: 0, simulatedMs: 0, faults: 0, wrong: [] };
-    saidAt = performance.now();
+    since = { runs: 0, simulatedMs: 0, faults: 0, failures: [] };
+    reportedAt = performance.now();
   };
   for (let seed = task.first; seed <= task.last && Date.now() < task.untilMs; seed += task.step) {
     const { simulatedMs, faults, violations } = run({ ...prepared.optionsOf(seed), stopAtFirst: true });
@@ -106,13 +109,13 @@ export async function soakThread(port: MessagePort | null, task: ThreadTask): Pr
     since.faults += faults.length;
     const [first] = violations;
     if (first !== undefined)
-      since.wrong.push(
+      since.failures.push(
         `seed ${seed}: ${first.rule} at ${Math.round(first.at)} ms: ${first.what}\n  ${replayLine(seed, task.variant)}`,
       );
-    if (performance.now() - saidAt > reportMs) say();
-    // What workers of that run still wait for holds all of it until it has had its turn.
+    if (performance.now() - reportedAt > reportMs) report();
+    // Let the pending promises of this run's workers settle. Until then, they keep the whole run in memory.
     await null;
   }
-  say();
+  report();
   prepared.remove();
 }

@@ -1,4 +1,4 @@
-/** `npm run soak`: fresh seeds for as long as you like, or one of them again. --help shows the options. */
+/** `npm run soak`: runs fresh seeds for a given time, or replays one seed. --help lists the options. */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { readArguments, wrongUsage } from '#arguments';
 import { mutations } from '../mutations/mutations.js';
@@ -7,17 +7,18 @@ import { replay } from './replay.js';
 import { soak, soakThread } from './soak-threads.js';
 
 const usage = `npm run soak [-- options]
-  --minutes N       for so long (default 60)
-  --seeds COUNT     so many seeds instead
-  --jobs N          in so many threads side by side (default 1)
-  --from SEED       the first seed (default random)
-  --storms          other runs: sync on, and faults that let no election end in peace (storm.ts)
-  --seed SEED       one seed: prints what happened in it, violations marked with !!
-  --shrink          with --seed: looks for few faults and operations that still break a rule, prints that run
-  --mutation TEXT   with the deliberate mistake whose name contains TEXT (mutations.ts)
-  --like TEXT       in the clusters and under the faults of that mutation, without its mistake
+  --minutes N       run for N minutes (default 60)
+  --seeds COUNT     run COUNT seeds instead
+  --jobs N          use N threads (default 1)
+  --from SEED       start at SEED (default: random)
+  --storms          run storms: sync is on, and faults disturb every election
+  --seed SEED       print the transcript of one seed; !! marks violations
+  --shrink          with --seed: print the smallest run that breaks the same rule
+  --mutation TEXT   apply the mutation whose name contains TEXT
+  --like TEXT       use that mutation's clusters and faults with the real core
   --only LIST, --operations LIST
-                    with --seed: only these faults and operations of the plan, by their numbers; '-' = none`;
+                    with --seed: keep only these faults or operations,
+                    by number (such as 1,4); '-' keeps none`;
 
 const { values } = readArguments({
   usage,
@@ -45,7 +46,7 @@ for (const name of ['minutes', 'seeds', 'jobs'] as const)
 for (const text of [values.mutation, values.like]) {
   const names = mutations.map(({ name }) => name);
   if (text !== undefined && !names.some((name) => name.includes(text)))
-    wrongUsage(`no mutation has "${text}" in its name. There are:\n  ${names.join('\n  ')}`, usage);
+    wrongUsage(`no mutation has "${text}" in its name. The mutations are:\n  ${names.join('\n  ')}`, usage);
 }
 
 const variant: Variant = {
@@ -58,7 +59,7 @@ else if (values.seed !== undefined) {
   const { only = null, operations = null, shrink } = values;
   process.exitCode = (await replay({ seed: Number(values.seed), variant, only, operations, shrink })) ? 1 : 0;
 } else {
-  const wrong = await soak({
+  const failures = await soak({
     script: new URL(import.meta.url),
     jobs: Number(values.jobs),
     seeds: values.seeds === undefined ? null : Number(values.seeds),
@@ -66,5 +67,5 @@ else if (values.seed !== undefined) {
     from: values.from === undefined ? null : Number(values.from),
     variant,
   });
-  process.exitCode = wrong === 0 ? 0 : 1;
+  process.exitCode = failures === 0 ? 0 : 1;
 }
