@@ -5,4 +5,4 @@ import { compile, installDependencies, root } from './setup.mjs';
 
 installDependencies();
 compile();
-runProgram(join(root, 'build', 'test', 'simulation', 'soak.js'), process.argv.slice(2));
+runProgram(join(root, 'build', 'test', 'simulation', 'runs', 'soak.js'), process.argv.slice(2));
