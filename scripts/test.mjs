@@ -37,7 +37,7 @@ const given = values.bin === undefined ? null : resolve(values.bin);
 /** Tests that depend on the major version: SQL, views and functions, votes, and one failover. */
 const dependsOnVersion =
   /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|poll|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
-/** The folders of test/integration. `pace` stretches T, because clusters side by side slow each other down. */
+/** The folders of test/integration. `pace` stretches T, because parallel clusters slow each other down. */
 const groups = [
   { folder: 'servers', title: 'real servers', concurrency: 3 },
   { folder: 'parallel', title: 'real clusters, three at a time', concurrency: 3, pace: 1.5 },
