@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { mutations, replacementsOf } from './mutations/mutations.js';
-import { plays } from './scenarios/plays.js';
+import { scenariosByFolder as plays } from './scenarios/all-scenarios.js';
 
 test('the text of every mutation occurs exactly once in its file', () => {
   const ofScenarios = Object.values(plays).flatMap((group) =>

@@ -9,7 +9,7 @@ import { mutatedCore } from './mutations/mutated-core.js';
 import type { Mutation } from './mutations/mutation.js';
 import { mutations, optionsFor, replacementsOf } from './mutations/mutations.js';
 import { run } from './runs/run.js';
-import { playNamed } from './scenarios/plays.js';
+import { scenarioNamed as playNamed } from './scenarios/all-scenarios.js';
 import { verdictOf } from './scenarios/scenario.js';
 
 /**

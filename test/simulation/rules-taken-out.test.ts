@@ -1,15 +1,15 @@
 /** Runs each scenario again with its rule removed from the core. The scenario must then fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { quick } from '../support/part.js';
 import { mutatedCore } from './mutations/mutated-core.js';
-import { plays } from './scenarios/plays.js';
+import { allScenarios } from './scenarios/all-scenarios.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-/** Each removal loads its own copy of the core, which takes too long for a quick run. */
-const isQuick = process.env['PGKEEPER_TEST_PART'] === 'quick';
-if (isQuick) test('each scenario fails without its rule', { skip: 'not in a quick run' });
+// Each removal loads its own copy of the core, which takes too long for a quick run.
+if (quick) test('each scenario fails without its rule', { skip: 'not in a quick run' });
 
-for (const scenario of isQuick ? [] : Object.values(plays).flat()) {
+for (const scenario of quick ? [] : allScenarios) {
   if (scenario.without === undefined) continue;
   const { rule, replacements, inModel, shows } = scenario.without;
   test(`without its rule: ${scenario.name}`, async () => {

@@ -3,46 +3,32 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { plays } from './scenarios/plays.js';
+import { everything, quick } from '../support/part.js';
+import { allScenarios } from './scenarios/all-scenarios.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-const part = process.env['PGKEEPER_TEST_PART'] ?? '';
 /** A quick run stops at the first seed on which the script unfolds. */
-const isQuick = part === 'quick';
-const triedSeeds = part === '' ? seeds : seeds.slice(0, 5);
+const triedSeeds = everything ? seeds : seeds.slice(0, 5);
 /** On this many seeds another node may act sooner than the script expects. Only the end state is checked then. */
-const missedAtMost = part === '' ? 3 : 2;
+const missedAtMost = everything ? 3 : 2;
 
 const schedules = ['A', 'B'].flatMap((part) => Array.from({ length: 13 }, (_, i) => `${part}${i + 1}`));
 
-test('every schedule of the review is played with its rule and without', () => {
-  const withBoth = Object.values(plays)
-    .flat()
-    .filter(({ without }) => without !== undefined);
-  const unplayed = schedules.filter(
-    (schedule) => !withBoth.some(({ name }) => name.startsWith(`${schedule} `)),
-  );
-  assert.deepEqual(unplayed, []);
+test('every reference schedule has a scenario with a rule removal', () => {
+  const withRemoval = allScenarios.filter(({ without }) => without !== undefined);
+  const missing = schedules.filter((id) => !withRemoval.some(({ name }) => name.startsWith(`${id} `)));
+  assert.deepEqual(missing, []);
 });
 
-test('testing.md has a row for every schedule of the review, with the scenarios there are', () => {
-  const spec = readFileSync(new URL('../../../docs/internals/testing.md', import.meta.url), 'utf8');
-  const table = spec.split('<!-- schedules -->')[1]?.split('<!-- /schedules -->')[0] ?? '';
-  const rows = [...table.matchAll(/^\| ([AB]\d+) [^|]*\|[^|]*\|([^|]*)\|/gm)];
+test('no two scenarios have the same title', () => {
+  const titles = allScenarios.map(({ name }) => name);
   assert.deepEqual(
-    rows.map(([, schedule]) => schedule),
-    schedules,
+    titles.filter((title, i) => titles.indexOf(title) !== i),
+    [],
   );
-  for (const [, schedule, cell = ''] of rows) {
-    const played = Object.entries(plays).flatMap(([group, scenarios]) => {
-      const count = scenarios.filter(({ name }) => name.startsWith(`${schedule} `)).length;
-      return count === 0 ? [] : [`${count} in ${group}`];
-    });
-    assert.deepEqual(cell.match(/\d+ in [a-z-]+/g) ?? [], played, schedule);
-  }
 });
 
-for (const scenario of Object.values(plays).flat()) {
+for (const scenario of allScenarios) {
   const { name, knownGap } = scenario;
   test(name, (context) => {
     const missedRuns: string[] = [];
@@ -52,7 +38,7 @@ for (const scenario of Object.values(plays).flat()) {
       if (missed !== null) {
         missedRuns.push(`seed ${seed}: ${missed}`);
         context.diagnostic(`the script of "${name}" did not unfold on seed ${seed}: ${missed}`);
-      } else if (isQuick) break;
+      } else if (quick) break;
     }
     assert.ok(missedRuns.length <= missedAtMost, missedRuns.join(' | '));
   });

@@ -3,7 +3,7 @@ import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import type { Random } from '../model/random.js';
 import type { Server } from '../model/server.js';
-import { endSessionsOf, resetStream, StalledStream, writeOnce } from '../scenarios/streams.js';
+import { endSessionsOf, resetStream, StalledStream, writeOnce } from '../scenarios/steps/streams.js';
 
 type Move = (host: Host) => void;
 

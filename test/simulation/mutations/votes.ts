@@ -1,6 +1,6 @@
 /** Mutations of votes, the lease, fencing and the guard. Most of them lead to two masters at once. */
 
-import { noProof, noticeUnheeded, noWait, sightsAlone } from '../scenarios/waits.js';
+import { noProof, noticeUnheeded, noWait, sightsAlone } from '../scenarios/steps/removed-lease-waits.js';
 import { cuts, type Mutation, noGuard, one } from './mutation.js';
 
 export const mutationsOfVotes: readonly Mutation[] = [

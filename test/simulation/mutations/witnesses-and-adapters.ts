@@ -3,7 +3,7 @@
  * back.
  */
 
-import { noProof, sightsAlone } from '../scenarios/waits.js';
+import { noProof, sightsAlone } from '../scenarios/steps/removed-lease-waits.js';
 import { type Mutation, mistakenly, one } from './mutation.js';
 
 export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [

@@ -9,7 +9,7 @@ export interface Decision {
   readonly details: ReasonRecord['details'];
 }
 
-interface Ambush {
+interface Trigger {
   readonly host: string;
   readonly code: ReasonCode;
   readonly action: () => void;
@@ -17,24 +17,24 @@ interface Ambush {
 
 export class Decisions {
   #made: Decision[] = [];
-  #ambushes: Ambush[] = [];
+  #triggers: Trigger[] = [];
 
   constructor(cluster: Cluster, perform: (action: () => void) => void) {
     cluster.onDecision = ({ name }, text, { details }) => {
       const code = text as ReasonCode;
       this.#made.push({ host: name, code, at: cluster.world.now, details });
-      const due = this.#ambushes.filter((ambush) => ambush.host === name && ambush.code === code);
-      this.#ambushes = this.#ambushes.filter((ambush) => !due.includes(ambush));
+      const due = this.#triggers.filter((trigger) => trigger.host === name && trigger.code === code);
+      this.#triggers = this.#triggers.filter((trigger) => !due.includes(trigger));
       for (const { action } of due) perform(action);
     };
   }
 
-  ambush(host: string, code: ReasonCode, action: () => void): void {
-    this.#ambushes.push({ host, code, action });
+  trigger(host: string, code: ReasonCode, action: () => void): void {
+    this.#triggers.push({ host, code, action });
   }
 
-  forgetAmbushes(): void {
-    this.#ambushes = [];
+  forgetTriggers(): void {
+    this.#triggers = [];
   }
 
   forget(): void {

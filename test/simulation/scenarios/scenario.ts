@@ -4,7 +4,7 @@ import type { Cluster } from '../model/cluster.js';
 import type { WorkerClass } from '../model/host.js';
 import type { Replacement } from '../mutations/mutated-core.js';
 import type { Setting } from './setting.js';
-import { Stage, Unfulfilled, WaitedInVain } from './stage.js';
+import { ScenarioFailure, Stage, StepTimedOut } from './stage.js';
 
 /** The core without the rule that answers the schedule. */
 export interface Without {
@@ -41,7 +41,7 @@ export const one = (file: string, find: string, replace: string): readonly Repla
 /** Latencies and other small delays differ from seed to seed; the outcome must not. */
 export const seeds = Array.from({ length: 20 }, (_, i) => i + 1);
 
-export interface Performance {
+export interface Outcome {
   /** What is not as it must be; null = all is. */
   readonly failure: string | null;
   /** A step that was waited for in vain, though all ended well: in this seed the schedule did not come about. */
@@ -55,7 +55,7 @@ export function perform(
   workerClass: WorkerClass,
   recording = false,
   prepare: (cluster: Cluster) => void = () => undefined,
-): Performance {
+): Outcome {
   const stage = new Stage(scenario.setting, seed, workerClass, recording);
   prepare(stage.cluster);
   const transcript = stage.cluster.world.transcript ?? [];
@@ -66,13 +66,13 @@ export function perform(
     try {
       scenario.play(stage);
     } catch (error) {
-      if (!(error instanceof WaitedInVain)) throw error;
+      if (!(error instanceof StepTimedOut)) throw error;
       missed = error.message;
     }
     stage.finish();
     return { failure: null, missed, transcript };
   } catch (error) {
-    if (!(error instanceof Unfulfilled)) throw error;
+    if (!(error instanceof ScenarioFailure)) throw error;
     return { failure: error.message, missed, transcript };
   }
 }
@@ -90,17 +90,17 @@ export function verdictOf(
   const stage = new Stage(scenario.setting, seed, workerClass, false, 'checkers');
   prepare(stage.cluster);
   const { violations } = stage.cluster.watcher;
-  const unlessUnfulfilled = (action: () => void) => {
+  const ignoringFailure = (action: () => void) => {
     try {
       action();
     } catch (error) {
-      if (!(error instanceof Unfulfilled)) throw error;
+      if (!(error instanceof ScenarioFailure)) throw error;
     }
   };
-  unlessUnfulfilled(() => {
+  ignoringFailure(() => {
     stage.begin();
     scenario.play(stage);
   });
-  if (violations.length === 0) unlessUnfulfilled(() => stage.finish());
+  if (violations.length === 0) ignoringFailure(() => stage.finish());
   return violations[0] ?? null;
 }

@@ -15,25 +15,25 @@ import { holds } from '../model/wal.js';
 import { judgeEnd, problemOf } from '../runs/run.js';
 import { type Decision, Decisions } from './decisions.js';
 import { clusterOf, type Setting } from './setting.js';
-import { type Commit, endSessionsOf, resetStream, StalledStream, writeOnce } from './streams.js';
+import { type Commit, endSessionsOf, resetStream, StalledStream, writeOnce } from './steps/streams.js';
 
 /** Something did not come about, or a checker reported. */
-export class Unfulfilled extends Error {}
+export class ScenarioFailure extends Error {}
 
 /** A step of the schedule: somebody else may have been quicker in this seed. */
-export class WaitedInVain extends Unfulfilled {}
+export class StepTimedOut extends ScenarioFailure {}
 
 /** Who ends a play: whatever is not as expected, or a checker alone. */
 export type Judges = 'all' | 'checkers';
 
 /** How long a step may take unless told otherwise: well beyond startup grace and T. */
-const patienceMs = 90_000;
+const stepTimeoutMs = 90_000;
 
 export class Stage {
   readonly cluster: Cluster;
   readonly #judges: Judges;
   readonly #decisions: Decisions;
-  #missed: Unfulfilled | null = null;
+  #missed: ScenarioFailure | null = null;
   #stalls: StalledStream[] = [];
 
   constructor(
@@ -61,7 +61,7 @@ export class Stage {
   /** All faults over: writes soon, everything as wished, and it stays so (L1, L2). */
   finish(): void {
     healAll(this.cluster);
-    this.#decisions.forgetAmbushes();
+    this.#decisions.forgetTriggers();
     for (const { name } of this.cluster.hosts) this.letStreamGo(name);
     this.writeAll();
     judgeEnd(this.cluster);
@@ -108,13 +108,13 @@ export class Stage {
   #judge(): void {
     if (this.#missed !== null) throw this.#missed;
     const [violation] = this.cluster.watcher.violations;
-    if (violation !== undefined) throw new Unfulfilled(`${violation.rule}: ${violation.what}`);
+    if (violation !== undefined) throw new ScenarioFailure(`${violation.rule}: ${violation.what}`);
   }
 
-  until(what: string, holdsNow: () => boolean, withinMs = patienceMs): void {
+  until(what: string, holdsNow: () => boolean, withinMs = stepTimeoutMs): void {
     const until = this.now + withinMs;
     while (!holdsNow()) {
-      if (this.now >= until) throw new WaitedInVain(`not in ${withinMs} ms: ${what}`);
+      if (this.now >= until) throw new StepTimedOut(`not in ${withinMs} ms: ${what}`);
       this.run(1);
     }
   }
@@ -131,7 +131,7 @@ export class Stage {
 
   /** Not as expected. Where checkers judge, what follows from it is waited for. */
   #miss(what: string): void {
-    if (this.#judges === 'all') throw new Unfulfilled(what);
+    if (this.#judges === 'all') throw new ScenarioFailure(what);
     this.say(what);
   }
 
@@ -142,14 +142,14 @@ export class Stage {
     try {
       action();
     } catch (error) {
-      if (!(error instanceof Unfulfilled)) throw error;
+      if (!(error instanceof ScenarioFailure)) throw error;
       this.#missed ??= error;
     }
   }
 
   /** In the very moment of that host's next such decision, before anything of it is sent. */
   at(host: string, code: ReasonCode, action: () => void): void {
-    this.#decisions.ambush(host, code, action);
+    this.#decisions.trigger(host, code, action);
   }
 
   /** Everything decided so far is history. */
@@ -161,20 +161,20 @@ export class Stage {
     return this.#decisions.of(code, host);
   }
 
-  untilDecision(host: string, code: ReasonCode, withinMs = patienceMs): Decision {
+  untilDecision(host: string, code: ReasonCode, withinMs = stepTimeoutMs): Decision {
     const before = this.decisions(code, host).length;
     this.until(`${host} decides ${code}`, () => this.decisions(code, host).length > before, withinMs);
     return this.decisions(code, host).at(-1) as Decision;
   }
 
   /** Now, or before since the last time everything was made history. */
-  untilDecided(host: string, code: ReasonCode, withinMs = patienceMs): void {
+  untilDecided(host: string, code: ReasonCode, withinMs = stepTimeoutMs): void {
     this.until(`${host} decides ${code}`, () => this.decisions(code, host).length > 0, withinMs);
   }
 
   expectDecided(code: ReasonCode, host?: string): Decision {
     const [first] = this.decisions(code, host);
-    if (first === undefined) throw new Unfulfilled(`expected: ${host ?? 'somebody'} decided ${code}`);
+    if (first === undefined) throw new ScenarioFailure(`expected: ${host ?? 'somebody'} decided ${code}`);
     return first;
   }
 
@@ -191,11 +191,11 @@ export class Stage {
     return server.writable && /^master:(connected|async)$/.test(state);
   }
 
-  untilMaster(name: string, withinMs = patienceMs): void {
+  untilMaster(name: string, withinMs = stepTimeoutMs): void {
     this.until(`${name} is master`, () => this.isMaster(name), withinMs);
   }
 
-  untilAnyMaster(among: readonly string[], withinMs = patienceMs): string {
+  untilAnyMaster(among: readonly string[], withinMs = stepTimeoutMs): string {
     this.until(
       `one of ${among.join(', ')} is master`,
       () => among.some((name) => this.isMaster(name)),
@@ -211,7 +211,7 @@ export class Stage {
   }
 
   /** The host says that it is not promoted, and whom it waits for. */
-  untilBlockedOn(host: string, awaited: string, withinMs = patienceMs): void {
+  untilBlockedOn(host: string, awaited: string, withinMs = stepTimeoutMs): void {
     const blocked = () =>
       this.decisions('election-blocked', host).some(({ details }) => details['awaited'] === awaited);
     this.until(`${host} is blocked, waiting for ${awaited}`, blocked, withinMs);
@@ -331,7 +331,7 @@ export class Stage {
   }
 
   /** The same change in every server's own file, then a reload, as people do it. */
-  wishNames(names: string): void {
+  configureStandbyNames(names: string): void {
     this.say(`synchronous_standby_names = '${names}'`);
     for (const { server } of this.cluster.hosts) {
       server.alterSystem({ userNames: names });

@@ -1,0 +1,179 @@
+/** Sync off: sessions without the lock that do not mean that their worker has let go: it has lost them, or has had the vote again since (I21). */
+import type { ReasonCode } from '../../../../src/core/model/reasons.js';
+import type { Cluster } from '../../model/cluster.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { acceptsNoSessions, crashesForGood, leaveSession, writesOn } from '../steps/cluster.js';
+import { remembersLetGo, rivalsUnawaited } from '../steps/removed-lease-waits.js';
+import { takesNoStandby } from '../steps/streams.js';
+
+const others = ['n3', 'n4', 'n5'];
+
+export function keepsLeftSessions({ hosts }: Cluster): void {
+  for (const host of hosts) host.mistakes.add('left-sessions-stay');
+}
+
+/** n1 is lost. For a moment what n2 sends is answered by resets, of which the voters hear nothing; it connects anew and is elected. */
+function electedOnNewSessions(stage: Stage, until: ReasonCode): void {
+  stage.at('n2', 'election-first', () => {
+    stage.setPaths(['n2'], others, 'reject');
+    stage.host('n3').stallWorker();
+    stage.cluster.world.after(5, () => stage.setPaths(['n2'], others, 'up'));
+  });
+  stage.run(16_000);
+  stage.server('n1').startFails = true;
+  stage.server('n1').crash('kill -9');
+  stage.untilDecision('n2', until);
+}
+
+/** Only the session that has the lock. */
+export function endHolder(stage: Stage, voter: string): void {
+  const server = stage.server(voter);
+  for (const session of [...server.locks.values()]) server.endSession(session, 'cut', 'ended by the voter');
+}
+
+/** Its side of the network hears nothing. The voters end the sessions that are in use, and find it dead. */
+function losesItsVotes(stage: Stage): void {
+  stage.cut('n2', ['n1', ...others]);
+  stage.setPaths(others, ['n2'], 'reject');
+  for (const name of others) {
+    endHolder(stage, name);
+    stage.resetStream(name);
+  }
+}
+
+function holderOf(stage: Stage, voter: string) {
+  return [...stage.server(voter).locks.values()][0]?.owner;
+}
+
+/**
+ * Nobody gets in on n1, and its worker gets out: it leaves n2 and n3 their votes for 5 s, then the others. `act` begins `beforeMs` before it takes
+ * the first ones back, and n2 has stood still till then, so that its next round comes when it is let go on.
+ */
+function whileVotesAreLeftInTurn(stage: Stage, beforeMs: number, act: () => void): void {
+  const server = stage.server('n1');
+  stage.writeAll();
+  acceptsNoSessions(stage, 'n1');
+  stage.run(19_700);
+  const takesStandbys = takesNoStandby(server);
+  try {
+    stage.until('n1 leaves n3 its vote', () => holderOf(stage, 'n3') !== 'n1');
+    const takenBackAt = stage.now + 5000;
+    stage.run(1500);
+    stage.untilDecision('n2', 'master-suspected');
+    stage.run(50);
+    stage.host('n2').stallWorker();
+    stage.run(Math.max(0, takenBackAt - beforeMs - stage.now));
+    act();
+    writesOn(stage, ['n1', 'n2'], 20_000);
+  } finally {
+    takesStandbys();
+    Reflect.deleteProperty(server, 'accept');
+  }
+}
+
+export const abandonedSessions: readonly Scenario[] = [
+  {
+    name: 'I21 the sessions of a candidate are reset on its side, it is promoted by new ones, and those are reset on the voters',
+    why: 'the ones that it left behind are old, without the lock, and were used just now',
+    setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
+    play(stage) {
+      stage.at('n2', 'promoting', () => {
+        losesItsVotes(stage);
+        stage.host('n3').resumeWorker();
+      });
+      electedOnNewSessions(stage, 'promoted');
+      writesOn(stage, ['n2', 'n3'], 30_000);
+      stage.server('n1').startFails = false;
+    },
+  },
+  {
+    name: 'I21 the same when it has just become master',
+    why: 'it is no rival any more, and passes for a master that has let go',
+    setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
+    play(stage) {
+      stage.at('n2', 'promoting', () => stage.host('n3').resumeWorker());
+      electedOnNewSessions(stage, 'master-ready');
+      writesOn(stage, ['n2'], 400);
+      stage.setPaths(['n3'], ['n2'], 'reject');
+      stage.endSessionOn('n2', 'n3');
+      stage.run(1);
+      losesItsVotes(stage);
+      writesOn(stage, ['n2', 'n3'], 30_000);
+      stage.server('n1').startFails = false;
+    },
+  },
+  {
+    name: 'I21 a master takes the vote of a stray back by a new session, leaves others theirs, and the new one is reset',
+    why: 'the session that it left behind on that stray is old, without the lock, and was used just now',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
+    play: (stage) =>
+      whileVotesAreLeftInTurn(stage, 20, () => {
+        stage.setPaths(['n1'], ['n2', 'n3'], 'reject');
+        stage.run(25);
+        stage.setPaths(['n1'], ['n2', 'n3'], 'up');
+        stage.until(
+          'n1 leaves n4 and n5',
+          () => ['n4', 'n5'].every((name) => holderOf(stage, name) !== 'n1'),
+          2000,
+        );
+        stage.run(10);
+        stage.cut('n1', ['n2', ...others]);
+        for (const name of ['n2', 'n3']) endHolder(stage, name);
+        stage.host('n2').resumeWorker();
+      }),
+  },
+  {
+    name: 'I21 a master leaves votes to its strays in turn, and one that the candidate took is reset and had again',
+    why: 'it has given up a majority of the votes, but never at one time: its lease had no gap',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
+    play: (stage) =>
+      whileVotesAreLeftInTurn(stage, 200, () => {
+        stage.host('n2').resumeWorker();
+        stage.until('n2 has the vote of n3', () => holderOf(stage, 'n3') === 'n2', 200);
+        stage.run(20);
+        stage.cut('n2', 'n3');
+        stage.endSessionOn('n3', 'n2');
+        stage.cut('n2', 'n5');
+        stage.untilDecision('n2', 'votes-held', 1000);
+        stage.cut('n1', ['n2', 'n4', 'n5']);
+        stage.endSessionOn('n5', 'n1');
+        stage.heal('n2', 'n5');
+      }),
+    without: {
+      rule: 'a vote that is given back is no resignation, and one that is gone from here counts no more',
+      replacements: [...one('core/lease/lease.js', 'resigns: k.resigns', 'resigns: true'), ...remembersLetGo],
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 a promoted node whose row gets to nobody renews its votes, and those sessions are reset beside ones that it left behind',
+    why: 'its worker has a session there still, and the last word that was seen is a renewal too old',
+    setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'], settings: { leaseTtlMs: 13_000 } },
+    play(stage) {
+      const voters = ['n4', 'n5'];
+      stage.run(20_000);
+      for (const name of voters) leaveSession(stage, name, 'n2');
+      crashesForGood(stage, 'n1');
+      stage.at('n2', 'promoted', () => {
+        stage.cut('n2', 'n3');
+        endHolder(stage, 'n3');
+        for (const name of voters) if (stage.server(name).recovery.receiver !== null) stage.stallStream(name);
+      });
+      stage.untilDecision('n2', 'promoted');
+      stage.run(1000);
+      const since = stage.now;
+      const isRenewed = (name: string) =>
+        [...stage.server(name).locks.values()].some(({ idleSince }) => idleSince > since);
+      stage.until('n2 renews its votes', () => voters.every(isRenewed), 5000);
+      stage.run(20);
+      stage.isolate('n2');
+      stage.host('n2').killWorker();
+      for (const name of voters) endHolder(stage, name);
+      for (const name of others) stage.resetStream(name);
+      writesOn(stage, ['n2', 'n3'], 30_000);
+      stage.server('n1').startFails = false;
+    },
+    without: rivalsUnawaited,
+  },
+];

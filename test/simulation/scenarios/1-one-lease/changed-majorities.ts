@@ -1,0 +1,123 @@
+/** The lease of a former master where the election goes by other voters than that lease, or by an operator's word (I21). */
+import { Connection } from '../../model/network.js';
+import { acceptsAnyLoss } from '../4-epochs-move-forward/forced-failovers.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { removeNode, resetVotes, writesOn } from '../steps/cluster.js';
+import { waitsOnce } from '../steps/removed-lease-waits.js';
+import { untilContact } from '../steps/sessions.js';
+import { pausesReplay } from '../steps/streams.js';
+
+/** Somebody has that lock. Returns what ends that. */
+function keepsVote(stage: Stage, name: string): () => void {
+  const server = stage.server(name);
+  const connection = new Connection(stage.cluster.network, stage.host(name), server.machine);
+  let giveBack = () => {};
+  stage.endSessionOn(name, 'n1');
+  server.accept(connection, 'client', 'app', (session) => {
+    if (typeof session === 'string') return;
+    server.locks.set(session.database, session);
+    session.locked = true;
+    giveBack = () => server.unlock(session);
+  });
+  return () => giveBack();
+}
+
+export const changedMajorities: readonly Scenario[] = [
+  {
+    name: 'I21 a lost majority is given up by a worker that stood still, and the master believes in its vote',
+    why: 'what that worker did not hear is no silence, and the lease rests on a voter that is left',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      acceptsAnyLoss(stage);
+      stage.powerOff('n3');
+      stage.host('n2').stallWorker();
+      stage.run(20_000);
+      untilContact(stage, 'n1', 'n2');
+      stage.cut('n1', 'n2');
+      resetVotes(stage, 'n1', ['n2']);
+      stage.server('n2').operatorWord = true;
+      stage.host('n2').resumeWorker();
+      writesOn(stage, ['n1', 'n2'], 20_000);
+      stage.expectDecided('master-ready', 'n2');
+      stage.server('n2').operatorWord = null;
+    },
+    without: {
+      rule: 'the end of a lease is proved on the voters that are left, too',
+      replacements: [
+        ...one(
+          'core/election/voting.js',
+          '= leaseOverAt(k, oldMaster)',
+          '= isForced(k) ? 0 : leaseOverAt(k, oldMaster)',
+        ),
+        // A worker that knows that it stood still gives nobody up for T.
+        ...one('core/election/failover-request.js', 'k.awakeSince', 'k.startedAt'),
+      ],
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 two voters were removed by rows that the candidate replays only when it has waited for the lease',
+    why: 'its notices have run out on a majority of the voters of before',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
+    play(stage) {
+      const goOn = ['n2', 'n3', 'n4', 'n5'].map((name) => pausesReplay(stage.server(name)));
+      stage.cut('n2', ['n1', 'n3', 'n4', 'n5']);
+      removeNode(stage, 'n5');
+      removeNode(stage, 'n4');
+      stage.until('three voters are left', () => stage.row('n1').voters.length === 3);
+      stage.run(1000);
+      stage.cut('n1', ['n4', 'n5']);
+      resetVotes(stage, 'n1', ['n4', 'n5']);
+      stage.heal('n2', ['n4', 'n5']);
+      // The notices are given; nobody is elected without the vote of n2.
+      const giveBack = keepsVote(stage, 'n2');
+      stage.run(30_000);
+      untilContact(stage, 'n1', 'n3');
+      stage.cut('n1', 'n3');
+      resetVotes(stage, 'n1', ['n3']);
+      stage.heal('n2', 'n3');
+      stage.run(1000);
+      stage.at('n2', 'votes-held', () => {
+        for (const go of goOn.slice(0, 2)) stage.cluster.world.after(5, go);
+      });
+      giveBack();
+      writesOn(stage, ['n1', 'n2'], 25_000);
+      for (const go of goOn.slice(2)) go();
+    },
+    without: {
+      rule: 'the end of a lease is proved anew by the row in force',
+      replacements: waitsOnce,
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I21 a loss is accepted, the worker of the master stands still, and the clock of a voter is set forward',
+    why: 'with sync in effect its server goes on for T, not for lease_ttl',
+    setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      acceptsAnyLoss(stage);
+      stage.cut('n2', ['n1', 'n3']);
+      stage.run(25_000);
+      untilContact(stage, 'n1', 'w1');
+      stage.cut('n1', 'w2');
+      stage.run(20_000);
+      stage.server('n2').operatorWord = true;
+      stage.run(5000);
+      untilContact(stage, 'n1', 'w1');
+      stage.cut('n1', 'w1');
+      stage.server('w1').clock.jump(60_000);
+      stage.run(4000);
+      stage.host('n1').stallWorker();
+      writesOn(stage, ['n1', 'n2'], 40_000, () => stage.isMaster('n2'));
+      stage.untilMaster('n2');
+      writesOn(stage, ['n1', 'n2'], 1000);
+      stage.server('n2').operatorWord = null;
+    },
+    without: {
+      rule: 'with sync in effect a notice lasts for T',
+      replacements: one('core/lease/notice.js', 'k.registry?.syncNeeded !== 0', 'false'),
+      shows: /^S1: /,
+    },
+  },
+];

@@ -1,0 +1,111 @@
+/** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
+import { openRequest } from '../../../../src/core/model/plan.js';
+import { makesStandbyMaster } from '../2-hold-or-fence/cancelled-handovers.js';
+import { one, type Scenario, type Without } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { insistOnSwitchover, resetVotes, seemsDead, writesOn } from '../steps/cluster.js';
+import { noNotice, remembersLetGo, rivalsUnawaited, silenceProves } from '../steps/removed-lease-waits.js';
+
+/** n1 crashes and is cut off. While n2 waits for its lease it reaches that voter again, just after n2 has looked there. */
+function isBackAfterPoll(stage: Stage, voter: string): void {
+  stage.run(20_000);
+  seemsDead(stage, 'n1', ['n2', voter]);
+  stage.server('n1').crash('kill -9');
+  stage.run(8000);
+  const { sessions } = stage.server(voter);
+  stage.until(`n2 looks at ${voter}`, () =>
+    [...sessions].some(({ owner, idleSince }) => owner === 'n2' && idleSince > stage.now - 1.5),
+  );
+  stage.run(20);
+  stage.heal('n1', voter);
+}
+
+/** Its guard ends the server when the lease is over. */
+function workerDiesAsPromoted(stage: Stage): void {
+  stage.untilDecision('n1', 'promoting', 4000);
+  stage.run(5);
+  stage.host('n1').killWorker();
+}
+
+const ballotTellsNothing: Without = {
+  ...rivalsUnawaited,
+  replacements: [...rivalsUnawaited.replacements, ...noNotice],
+};
+
+export const leasesBetweenPolls: readonly Scenario[] = [
+  {
+    name: 'I21 the former master is promoted again between two looks at the witness, and its worker dies',
+    why: 'only its ballot tells that its worker was there',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      isBackAfterPoll(stage, 'w1');
+      workerDiesAsPromoted(stage);
+      writesOn(stage, ['n1', 'n2'], 30_000, undefined, 100);
+    },
+    without: ballotTellsNothing,
+  },
+  {
+    name: 'I21 the same between two looks at a node, from which it is cut off again',
+    why: 'there the ballot tells whose it is',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      isBackAfterPoll(stage, 'n3');
+      workerDiesAsPromoted(stage);
+      stage.run(2);
+      seemsDead(stage, 'n1', ['n3']);
+      writesOn(stage, ['n1', 'n2'], 30_000, undefined, 100);
+    },
+    without: ballotTellsNothing,
+  },
+  {
+    name: 'I21 the former master has a new epoch between two looks at its voter, its worker dies, and it is cut off again',
+    why: 'only the row of that epoch tells that its worker was there',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      isBackAfterPoll(stage, 'n3');
+      stage.untilDecision('n1', 'master-ready', 4000);
+      stage.host('n1').killWorker();
+      stage.run(2);
+      seemsDead(stage, 'n1', ['n3']);
+      writesOn(stage, ['n1', 'n2'], 30_000, undefined, 100);
+    },
+    without: {
+      ...silenceProves,
+      // That row would do.
+      replacements: [
+        ...silenceProves.replacements,
+        ...one('core/links/signs-of-life.js', 'k.seenByPeerAt = k.now;', ';'),
+      ],
+    },
+  },
+  {
+    name: 'I21 a target sees the master that hands over as a standby, and stands still until that is called off',
+    why: 'the newest row tells of no handover any more, and the look is of the time when there was one',
+    setting: { nodes: 5, names: '' },
+    play(stage) {
+      stage.writeAll();
+      const { server } = stage.host('n1');
+      stage.at('n1', 'handing-over', () => stage.resetStream('n2'));
+      stage.at('n1', 'handover-stopped', () => server.start());
+      insistOnSwitchover(stage, 'n2');
+      stage.untilDecided('n1', 'handover-stopped');
+      stage.until('n1 is up as a standby', () => server.life === 'up' && server.inRecovery);
+      stage.untilDecision('n2', 'votes-refused');
+      // In its next round n2 has seen n1, and waits for the answer of n5.
+      stage.cut('n2', 'n5');
+      stage.untilDecision('n2', 'handover-received');
+      stage.run(50);
+      stage.host('n2').stallWorker();
+      stage.cut('n1', 'n2');
+      stage.until('the handover is over', () => openRequest(stage.row('n3')) === null);
+      stage.run(100);
+      const others = ['n2', 'n3', 'n4', 'n5'];
+      stage.cut('n1', others);
+      resetVotes(stage, 'n1', others);
+      stage.host('n2').resumeWorker();
+      stage.run(30_000);
+    },
+    // Asked again in the freeze, that session is over in this play.
+    without: { ...makesStandbyMaster(/S1/), replacements: remembersLetGo },
+  },
+];

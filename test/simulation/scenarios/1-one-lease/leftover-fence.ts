@@ -1,0 +1,61 @@
+/** Sync off: a master that was fenced once and still has that mark, since its role may not take it away (I21). */
+
+import { makesStandbyMaster } from '../2-hold-or-fence/cancelled-handovers.js';
+import type { Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import {
+  acceptsNoSessions,
+  insistOnSwitchover,
+  resetVotes,
+  restartWorker,
+  writesOn,
+} from '../steps/cluster.js';
+
+const others = ['n3', 'n4', 'n5'];
+
+/** n1 crashes and is elected again. Its worker has no right to reset pg_keeper.fenced, which the adapter puts up with. */
+function leadsAgainWithFenceSet(stage: Stage): void {
+  const server = stage.server('n1');
+  const alterSystem = server.alterSystem.bind(server);
+  server.alterSystem = (change) => {
+    if (change.fenced !== false || server.life !== 'up') alterSystem(change);
+  };
+  stage.host('n2').stallWorker();
+  server.crash('kill -9');
+  stage.untilDecision('n1', 'master-ready');
+  stage.host('n2').resumeWorker();
+  stage.run(40_000);
+  stage.expect('n1 is master, and marked', stage.isMaster('n1') && server.configuration.fenced);
+}
+
+export const leftoverFence: readonly Scenario[] = [
+  {
+    name: 'I21 a master with an old mark hands over, a supervisor starts its server, and the handover is called off',
+    why: 'no mark tells others which standby stays one',
+    setting: { nodes: 5, names: '', neverMaster: others },
+    play(stage) {
+      const server = stage.server('n1');
+      leadsAgainWithFenceSet(stage);
+      stage.at('n1', 'handing-over', () => acceptsNoSessions(stage, 'n2', others));
+      stage.at('n1', 'handover-stopped', () => {
+        server.start();
+        // In the second round of n2, shortly before n1 gives up on it.
+        stage.cluster.world.after(3500, () => {
+          stage.cut('n1', others);
+          resetVotes(stage, 'n1', others);
+          stage.at('n2', 'promoting', () => stage.cut('n1', 'n2'));
+        });
+      });
+      insistOnSwitchover(stage, 'n2');
+      try {
+        writesOn(stage, ['n1', 'n2'], 20_000);
+      } finally {
+        Reflect.deleteProperty(stage.server('n2'), 'accept');
+        Reflect.deleteProperty(server, 'alterSystem');
+        // The right is given, and the worker started again.
+        restartWorker(stage);
+      }
+    },
+    without: makesStandbyMaster(/^S[13]: /),
+  },
+];

@@ -1,0 +1,61 @@
+/** Sync off: what the master's worker says on a voter after the candidate's last look there, and before that one has the vote (I21). */
+
+import type { Scenario } from '../scenario.js';
+import { writesOn } from '../steps/cluster.js';
+import { noticeUnheeded } from '../steps/removed-lease-waits.js';
+import { renewsAndIsReset, untilContact } from '../steps/sessions.js';
+
+export const renewalsAfterLastPoll: readonly Scenario[] = [
+  {
+    name: 'I21 a late renewal of the master gets through while the candidate asks for that vote, and its session is reset',
+    why: 'by the look before the vote it has been silent for T, and only the one after the vote shows that it was not',
+    setting: {
+      nodes: 2,
+      witnesses: 1,
+      names: '',
+      settings: { keepaliveTimeMs: 1000, keepaliveCount: 3, leaseTtlMs: 2700 },
+    },
+    play(stage) {
+      untilContact(stage, 'n1', 'w1');
+      stage.run(300);
+      stage.write('n1');
+      stage.run(5);
+      stage.cut('n1', 'n2');
+      stage.run(600);
+      untilContact(stage, 'n1', 'w1');
+      stage.run(5);
+      stage.cut('n1', 'w1');
+      stage.run(2380);
+      stage.heal('n1', 'w1');
+      stage.run(20);
+      stage.cut('n1', 'w1');
+      stage.run(200);
+      stage.cut('n2', 'w1');
+      stage.endSessionOn('w1', 'n1');
+      stage.run(420);
+      stage.heal('n2', 'w1');
+      writesOn(stage, ['n1', 'n2'], 8000);
+    },
+    without: noticeUnheeded,
+  },
+  {
+    name: 'I21 a renewal of the master is held up until its vote has run out, and its worker wakes up to the answer',
+    why: 'that answer would bring the vote back, long after the others have found that session silent',
+    setting: { nodes: 2, witnesses: 1, names: '' },
+    play(stage) {
+      untilContact(stage, 'n1', 'w1');
+      stage.write('n1');
+      stage.run(5);
+      stage.cut('n1', ['n2', 'w1']);
+      // Else the last look comes with the guard.
+      stage.server('w1').clock.jump(200);
+      stage.run(8900);
+      stage.host('n1').stallWorker();
+      stage.run(680);
+      stage.heal('n1', 'w1');
+      stage.run(20);
+      renewsAndIsReset(stage, true);
+    },
+    without: noticeUnheeded,
+  },
+];

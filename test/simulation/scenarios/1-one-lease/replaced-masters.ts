@@ -1,0 +1,86 @@
+/** Sync off: the host that was given up was the master when its server died. Its worker runs on, and another server gets its name (I21). */
+import { streamConninfo } from '../../model/cluster.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { crashesForGood, mustServe, writesOn } from '../steps/cluster.js';
+import { endHolder } from './abandoned-sessions.js';
+import { runsAsN3, stopOldWorker } from './duplicate-node-names.js';
+
+const others = ['n1', 'n2', 'n4', 'n5'];
+const setting = { nodes: 6, names: '', neverMaster: ['n4', 'n5'] };
+
+/** Host n6 is node n3 at first, and the master. Its server dies for good, and host n3 takes that name. Gives who is master then. */
+function replacesDeadMaster(stage: Stage): string {
+  const takesName = runsAsN3(stage, 'n6');
+  stage.powerOff('n1');
+  stage.host('n2').stallWorker();
+  stage.untilMaster('n6');
+  stage.host('n2').resumeWorker();
+  stage.boot('n1');
+  stage.run(60_000);
+  // The story begins here.
+  crashesForGood(stage, 'n6');
+  const master = stage.untilAnyMaster(['n1', 'n2']);
+  stage.run(20_000);
+  stage.server('n3').alterSystem({ primaryConninfo: streamConninfo('n3', master) });
+  stage.boot('n3');
+  takesName(master);
+  return master;
+}
+
+const resignsUntilItLeads = {
+  rule: 'a worker does not resign once another server votes under its name',
+  replacements: one(
+    'core/resignation.js',
+    '!votesAnotherByItsName(k)',
+    '!(k.registry?.master === k.settings.name && votesAnotherByItsName(k))',
+  ),
+};
+
+export const replacedMasters: readonly Scenario[] = [
+  {
+    name: 'I21 the worker of a replaced master runs on, its namesake is elected, and the votes of that one are reset',
+    why: 'it has resigned under that name since its server died, and does so again in each new session',
+    setting,
+    play(stage) {
+      const master = replacesDeadMaster(stage);
+      const rival = master === 'n1' ? 'n2' : 'n1';
+      stage.host(rival).stallWorker();
+      // A new session of the old worker takes longer than the next try for the vote.
+      stage.powerOff(master);
+      stage.untilDecision('n3', 'election-waits');
+      stage.host('n6').stallWorker();
+      stage.untilDecision('n3', 'promoting');
+      stage.host('n6').resumeWorker();
+      stage.untilMaster('n3');
+      stage.run(50);
+      stage.isolate('n6');
+      stage.host(rival).resumeWorker();
+      writesOn(stage, ['n3'], 6000);
+      stage.cut('n3', others);
+      stage.setPaths(others, ['n3'], 'reject');
+      for (const name of others) {
+        endHolder(stage, name);
+        if (name !== master) stage.resetStream(name);
+        stage.endSessionOn('n3', name);
+      }
+      writesOn(stage, ['n3', ...others], 30_000);
+      stopOldWorker(stage, 'n6', '');
+    },
+    without: { ...resignsUntilItLeads, shows: /^S1: / },
+  },
+  {
+    name: 'I21 the worker of a replaced master runs on, and its namesake is the only one to stand',
+    why: 'each try for a vote ends that resignation, and finds it again the next time',
+    setting,
+    play(stage) {
+      const master = replacesDeadMaster(stage);
+      stage.host(master === 'n1' ? 'n2' : 'n1').stallWorker();
+      stage.powerOff(master);
+      stage.run(100);
+      mustServe(stage, 120_000);
+      stopOldWorker(stage, 'n6', '');
+    },
+    without: { ...resignsUntilItLeads, shows: /^L1: / },
+  },
+];

@@ -1,0 +1,73 @@
+/** A pause, and a master whose row says more than a majority knows, or than its standbys can show (I29, I25). */
+
+import type { Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { paused } from '../steps/pauses.js';
+import { isReplaced, isReplacedUnseen, startsAndRefusesWorker } from './unnoticed-restarts-in-pause.js';
+
+/** The row that switches sync on gets to n3 alone. */
+function isCutAsSyncBegins(stage: Stage): void {
+  paused(stage);
+  const n1 = stage.server('n1');
+  const writeRow = n1.writeRow.bind(n1);
+  n1.writeRow = (row, basis) => {
+    if (row.syncNeeded > 0) {
+      n1.writeRow = writeRow;
+      stage.cut(['n1', 'n3'], ['n2', 'n4', 'n5']);
+    }
+    return writeRow(row, basis);
+  };
+  stage.server('n1').alterSystem({ userNames: 'ANY 1 (n2, n3)' });
+  stage.server('n1').reload();
+  stage.until('n1 has that row', () => stage.row('n1').syncNeeded > 0);
+  stage.run(40_000);
+}
+
+const setting = { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] };
+
+export const pauseWithUncertainState: readonly Scenario[] = [
+  {
+    name: 'I29 a paused master is cut off as it switches sync on, crashes, is replaced, started again, and lets its worker not in',
+    why: 'by its own row sync is in effect, and its successor was elected by the one before',
+    setting,
+    play(stage) {
+      isCutAsSyncBegins(stage);
+      stage.server('n1').crash('kill -9');
+      isReplaced(stage);
+      startsAndRefusesWorker(stage);
+    },
+  },
+  {
+    name: 'I29 the same master is stopped, replaced and started again while its worker stands still',
+    why: 'with k_r > 0 it goes on in any session',
+    setting,
+    play(stage) {
+      isCutAsSyncBegins(stage);
+      isReplacedUnseen(stage);
+    },
+  },
+  {
+    name: 'I25 a paused master is cut off for a while, and the registry is locked',
+    why: 'its standbys show no row, and it cannot write that of a new epoch',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const lock = (isLocked: boolean) => {
+        for (const { server } of stage.cluster.hosts) server.recovery.registryIsLocked = isLocked;
+      };
+      paused(stage);
+      lock(true);
+      stage.run(5000);
+      stage.isolate('n1');
+      stage.run(15_000);
+      stage.heal('n1');
+      stage.run(40_000);
+      lock(false);
+      stage.expectNotDecided('server-retired', 'n1');
+    },
+    knownGap: {
+      heading: 'A lapsed lease while the cluster state is locked',
+      seeds: [12, 14],
+      shows: /n1 decided server-retired/,
+    },
+  },
+];

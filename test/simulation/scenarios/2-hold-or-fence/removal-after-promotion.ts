@@ -1,0 +1,155 @@
+/** What the promise in a server's files does not tell of a node that no row names (I22). */
+import { markFenced } from '../../model/own-server.js';
+import { one, type Scenario } from '../scenario.js';
+import { mustServe, waitsToPromote, writesOn } from '../steps/cluster.js';
+import { pausesReplay, takesNoStandby } from '../steps/streams.js';
+import { isPromotedWithItsRemoval, removalIsOnItsWay, removedUnseen } from './removal-during-promotion.js';
+import { revoke } from './revoked-registry.js';
+
+export const removalAfterPromotion: readonly Scenario[] = [
+  {
+    name: 'I22 a promoted server has got the row of its removal, loses power before it is fenced, and boots',
+    why: 'the promise is of the start before, and it would pass for a removed node that lives on by itself',
+    setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'], settings: { fencingCommand: true } },
+    play(stage) {
+      const others = ['n3', 'n4', 'n5'];
+      removedUnseen(stage);
+      const letsIn = isPromotedWithItsRemoval(stage);
+      stage.host('n2').killWorker();
+      stage.until('n2 has left recovery', () => stage.server('n2').writable);
+      stage.run(100);
+      stage.powerOff('n2');
+      letsIn();
+      stage.isolate('n2');
+      stage.heal('n1', others);
+      stage.run(60_000);
+      stage.heal('n2');
+      stage.bootServerFirst('n2');
+      stage.run(60_000);
+      writesOn(stage, ['n1', 'n2'], 10_000);
+    },
+    without: {
+      rule: 'a promotion without its row counts after a start of the server, too',
+      replacements: one('core/roles/removal.js', '&& hasBootedAsPromoted(obs)', '&& false'),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I21 a fenced node has got that removal and the promotion, and leaves the node that no row names',
+    why: 'its ballot is the only one that the next candidate sees, and points at nobody',
+    setting: {
+      nodes: 3,
+      names: '',
+      neverMaster: ['n3'],
+      settings: { quorum: 'strict', fencingCommand: true },
+    },
+    play(stage) {
+      const n3 = stage.server('n3');
+      removedUnseen(stage);
+      // As its worker leaves it after a promotion that failed before it began. Only a master takes that mark away.
+      stage.host('n3').killWorker();
+      n3.crash('ended by its guard');
+      markFenced(n3, null);
+      stage.host('n3').startWorker();
+      const letsIn = isPromotedWithItsRemoval(stage, ['n3']);
+      stage.host('n2').killWorker();
+      pausesReplay(n3)();
+      stage.until('n3 has the promotion', () => n3.branch.tli === 2);
+      stage.isolate('n2');
+      stage.until('n3 has left', () => n3.configuration.primaryConninfo.includes('no-server'), 5000);
+      letsIn();
+      stage.heal('n1', 'n3');
+      writesOn(stage, ['n1', 'n2', 'n3'], 60_000);
+    },
+    without: {
+      rule: 'a ballot that points at nobody is waited for on a fenced node, too',
+      replacements: one(
+        'core/election/rivals.js',
+        'hasUnrecordedPromotion(obs) && obs.inRecovery',
+        'hasUnrecordedPromotion(obs) && obs.inRecovery && !obs.fenced',
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I22 after a failover the registry is dropped and made anew, with another name for the master',
+    why: 'the promise of that promotion is still in the files of the master, and no row tells of it any more',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      stage.boot('n1');
+      stage.run(60_000);
+      const row = stage.row('n2');
+      const grant = revoke(stage, 'n2');
+      for (const name of ['n1', 'n2', 'n3']) stage.untilDecided(name, 'removed');
+      const nodes = row.nodes.filter(({ name }) => name === 'n2').map((node) => ({ ...node, name: 'db2' }));
+      const promotions = row.promotions.slice(-1).map(({ timeline, id }) => ({ timeline, id }));
+      stage
+        .server('n2')
+        .writeRow({ ...row, epoch: 1, version: 1, master: 'db2', nodes, voters: nodes, promotions });
+      stage.run(100);
+      grant();
+      stage.never('the master is ended', 30_000, () => !stage.server('n2').writable);
+      stage.server('n2').writeRow({ ...row, version: row.version + 1 });
+    },
+    without: {
+      rule: 'a promise counts only while the server is in recovery, or on a timeline that its row does not reach',
+      replacements: one('core/roles/removal.js', '(obs.inRecovery || hasUnrecordedPromotion(obs))', 'true'),
+      shows: /the master is ended/,
+    },
+  },
+  {
+    name: 'I25 the worker of one of three reads of a removal that only the master has; that one is lost, and its own server crashes',
+    why: 'the third needs its vote',
+    setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
+    play(stage) {
+      for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());
+      removedUnseen(stage);
+      const takesStandbys = takesNoStandby(stage.server('n1'));
+      stage.resetStream('n2');
+      stage.heal('n1', 'n2');
+      stage.host('n2').resumeWorker();
+      stage.untilDecided('n2', 'removed');
+      stage.powerOff('n1');
+      takesStandbys();
+      stage.server('n2').crash('kill -9');
+      stage.host('n3').resumeWorker();
+      mustServe(stage, 180_000);
+    },
+    without: {
+      rule: 'a standby that goes down after its worker has let go is started until a majority shows its removal',
+      replacements: one('core/roles/removal.js', 'if (isLostTooSoon(k))', 'if (false)'),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I22 a node that is being promoted gets by its old stream that the registry is dropped',
+    why: 'the others have not got that, and elect',
+    setting: { nodes: 5, names: '', settings: { fencingCommand: true } },
+    play(stage) {
+      const others = ['n3', 'n4', 'n5'];
+      stage.run(20_000);
+      stage.isolate('n1');
+      const grant = revoke(stage, 'n1');
+      const letsIn = removalIsOnItsWay(stage, []);
+      stage.at('n2', 'nodes-frozen', () => {
+        for (const name of others) stage.stallStream(name);
+      });
+      const goesOn = waitsToPromote(stage.server('n2').recovery);
+      stage.untilDecision('n2', 'promoting');
+      stage.run(200);
+      stage.isolate('n2');
+      goesOn();
+      letsIn();
+      for (const name of others) stage.resetStream(name);
+      writesOn(stage, ['n2', ...others], 60_000);
+      grant();
+    },
+    without: {
+      rule: 'a promotion goes on under its lease until a majority shows that the registry is gone',
+      replacements: one('core/roles/removal.js', '!inRecovery || isBeingPromoted(k)', '!inRecovery'),
+      shows: /^S1: /,
+    },
+  },
+];

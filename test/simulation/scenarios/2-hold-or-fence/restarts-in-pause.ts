@@ -1,0 +1,106 @@
+/** A paused cluster, whose people do as they like with its servers (I29). */
+
+import { barmanStreams } from '../5-joint-configuration/changed-settings.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { mustServe, writesOn } from '../steps/cluster.js';
+import { anySession, pausedAndAlone } from '../steps/pauses.js';
+
+/** Its people stop its server. */
+function stoppedInPause(stage: Stage, ...withIt: readonly string[]): void {
+  pausedAndAlone(stage, ...withIt);
+  stage.server('n1').stop(() => undefined);
+  stage.run(2000);
+}
+
+/** Others end the pause then by SELECT pgkeeper.resume(master_is_down => true), which is true, and n1 is started again. */
+function endedElsewhere(stage: Stage, others: readonly string[], withIt: readonly string[] = []): void {
+  stoppedInPause(stage, ...withIt);
+  for (const name of others) stage.server(name).overruled = stage.row(name).version;
+  stage.untilAnyMaster(others);
+  for (const name of others) stage.server(name).overruled = null;
+  stage.server('n1').start();
+}
+
+export const restartsInPause: readonly Scenario[] = [
+  {
+    name: 'I25 a paused master is cut off from all, and its worker is restarted',
+    why: 'the new worker cannot know whether the pause is over: it would end the server, and leave it down when the cut is over',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      pausedAndAlone(stage);
+      stage.host('n1').stopWorker();
+      stage.run(1000);
+      stage.host('n1').startWorker();
+      stage.run(60_000);
+      stage.heal('n1');
+      mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'a claim in a pause waits under hold',
+      replacements: [
+        ...one('core/election/election.js', 'isPausedMaster(k) && isHeld', 'false'),
+        ...one('core/election/election.js', 'if (e.holdProven)', 'if (false)'),
+      ],
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I25 sync off: a paused master that is cut off from all is restarted by its people',
+    why: 'its worker would end it for its lease, and leave it down for the pause, also when the cut is over',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stoppedInPause(stage);
+      stage.server('n1').start();
+      stage.run(60_000);
+      stage.heal('n1');
+      mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'in a pause a restarted master without its votes stays under hold',
+      replacements: one('core/roles/starting.js', 'isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : ', ''),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I29 the same, and they end the pause elsewhere before it is started again',
+    why: 'somebody else is master by then, and it knows nothing of that',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      endedElsewhere(stage, ['n2', 'n3']);
+      // Its worker needs a moment to see it.
+      stage.run(1500);
+      writesOn(stage, ['n1', 'n2', 'n3'], 30_000);
+    },
+    without: {
+      rule: 'a restarted master takes no writes without its votes, in a pause either',
+      replacements: one(
+        'core/roles/starting.js',
+        'claimUnderHold(k, turn, k.now)',
+        '(k.role = { ...newMaster(k, null, undefined), lapsedAt: k.now })',
+      ).concat(anySession.replacements),
+      shows: /^S[13]: /,
+    },
+  },
+  {
+    name: 'I29 the same, and its names ask for a receiver that is no node',
+    why: 'they stand in the place of the hold, and that receiver acknowledges',
+    setting: { nodes: 6, names: '' },
+    play(stage) {
+      barmanStreams(stage);
+      stage.configureStandbyNames('barman');
+      stage.run(30_000);
+      const others = ['n2', 'n3', 'n4', 'n5'];
+      endedElsewhere(stage, others, ['n6']);
+      stage.run(5000);
+      writesOn(stage, ['n1', ...others], 30_000);
+      // That receiver has more than the new master, and cannot follow it.
+      stage.configureStandbyNames('');
+    },
+    without: {
+      rule: 'a claim without an end holds commits whatever is set',
+      replacements: one('core/election/election-round.js', 'e.giveUpAt !== null && !e.mustHold', 'true'),
+      shows: /^S[13]: /,
+    },
+  },
+];

@@ -1,0 +1,93 @@
+/** Sync off: the statement that asks for a promotion outlives its worker, and nothing shows of it yet when the next one looks (I22). */
+import type { Server } from '../../model/server.js';
+import { one, type Scenario, type Without } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { waitsToPromote, writesOn } from '../steps/cluster.js';
+
+/** Its backend waits for the disk in pg_promote, and keeps the vote: request and reload come when that is over. Its worker is started anew meanwhile. */
+function hangsInRequest(stage: Stage, name: string, forMs: number, goesOn: (server: Server) => void): void {
+  const host = stage.host(name);
+  const { server } = host;
+  const { world } = stage.cluster;
+  server.recovery.requestPromotion = () => {
+    Reflect.deleteProperty(server.recovery, 'requestPromotion');
+    const [holder] = server.locks.values();
+    const forgetSession = server.forgetSession.bind(server);
+    const { incarnation } = server;
+    const hangs = () => server.incarnation === incarnation;
+    server.reload = () => Reflect.deleteProperty(server, 'reload');
+    server.forgetSession = (session) => (session === holder && hangs() ? undefined : forgetSession(session));
+    world.after(8, () => host.killWorker());
+    world.after(200, () => host.startWorker());
+    world.after(forMs, () => {
+      Reflect.deleteProperty(server, 'forgetSession');
+      if (!hangs() || holder === undefined) return;
+      goesOn(server);
+      forgetSession(holder);
+    });
+  };
+}
+
+function asksAndReloads(server: Server): void {
+  server.recovery.requestPromotion();
+  server.reload();
+}
+
+/** n1 is lost, and n2 is cut off as it is asked. */
+function asksAlone(stage: Stage, forMs: number, goesOn: (server: Server) => void): void {
+  stage.run(20_000);
+  hangsInRequest(stage, 'n2', forMs, goesOn);
+  stage.at('n2', 'promoting', () => stage.isolate('n2'));
+  stage.server('n1').crash('kill -9');
+  stage.untilDecision('n2', 'promoting');
+  writesOn(stage, ['n1', 'n2', 'n3'], 50_000);
+}
+
+export const trustsAtOnce = one(
+  'core/guard-deadline.js',
+  'k.now - k.startedAt < failoverTimeMs(k.settings)',
+  'false',
+);
+
+const standsDownAtOnce: Without = {
+  rule: 'the guard of a standby stays as it is until its worker is older than T',
+  replacements: trustsAtOnce,
+  shows: /^S[13]: /,
+};
+
+export const slowPromotionRequests: readonly Scenario[] = [
+  {
+    name: 'I22 the request for a promotion waits for a disk, and the worker that sent it is started anew',
+    why: 'the next one finds a plain standby, and would stand the guard down',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.run(20_000);
+      hangsInRequest(stage, 'n2', 40_000, asksAndReloads);
+      stage.server('n1').crash('kill -9');
+      stage.untilDecision('n2', 'promoting');
+      writesOn(stage, ['n1', 'n2', 'n3'], 50_000);
+    },
+    without: standsDownAtOnce,
+  },
+  {
+    name: 'I22 the same for a second, and the postmaster hangs from then on',
+    why: 'the session of the worker before is gone, and its promise does not show',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      asksAlone(stage, 1000, (server) => server.after(35_000, () => asksAndReloads(server)));
+    },
+    without: standsDownAtOnce,
+  },
+  {
+    name: 'I22 the same until statement_timeout, and the promotion is slow',
+    why: 'the statement is cancelled between the request and the reload',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      asksAlone(stage, 3500, (server) => {
+        stage.cluster.world.after(30_000, waitsToPromote(server.recovery));
+        server.recovery.requestPromotion();
+      });
+    },
+    without: standsDownAtOnce,
+  },
+];

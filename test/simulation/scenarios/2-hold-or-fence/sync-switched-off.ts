@@ -1,0 +1,230 @@
+/** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
+import { ballotOf } from '../../../../src/core/history/ballot.js';
+import { pointsBeforeReplay } from '../6-no-lost-commit/slow-replay.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import {
+  acceptsNoSessions,
+  alterStandbyNames,
+  resetVotes,
+  seemsDead,
+  standsAlone,
+  workerStartsServer,
+  writesOn,
+} from '../steps/cluster.js';
+import { noProof, rivalsByOwnTtl } from '../steps/removed-lease-waits.js';
+import { pausesReplay, stallDisk } from '../steps/streams.js';
+
+const lagging = ['n4', 'n5'];
+
+/** Only n3 gets the row that ends sync, and n1 is lost. */
+function switchesOffWithOne(stage: Stage): void {
+  stage.isolate('n2');
+  stage.cut('n1', lagging);
+  stage.configureStandbyNames('');
+  stage.run(5000);
+  stage.powerOff('n1');
+}
+
+/** n3 is promoted, and in that moment its voters go over to n2. */
+function votersChangeSides(
+  stage: Stage,
+  stalls = lagging.map((name) => stallDisk(stage.server(name))),
+): void {
+  stage.at('n3', 'promoting', () => {
+    seemsDead(stage, 'n3', lagging);
+    for (const end of stalls) end();
+    stage.heal('n2', lagging);
+  });
+  stage.untilDecision('n3', 'promoted');
+  stage.untilDecided('n2', 'promoted');
+  writesOn(stage, ['n2', 'n3'], 15_000);
+}
+
+export const syncSwitchedOff: readonly Scenario[] = [
+  {
+    name: 'I8 one node is elected by the row that switches sync off, and the next one by the row before',
+    why: 'the second one takes every rival to be under hold',
+    setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
+    play(stage) {
+      switchesOffWithOne(stage);
+      // As people may do once sync is off.
+      alterStandbyNames(stage, null, 'n3');
+      votersChangeSides(stage);
+    },
+    without: {
+      rule: 'a promotion holds commits while the row of one of its voters wishes sync',
+      replacements: one('core/election/new-epoch.js', '|| lagsWithSync(k, e)', ''),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I8 sync is switched on and off again while two voters replay nothing',
+    why: 'they show off to the first candidate, and on to the second',
+    setting: { nodes: 5, names: '', neverMaster: lagging },
+    play(stage) {
+      const stalls = lagging.map((name) => pausesReplay(stage.server(name)));
+      // n3 never gets the hold: the master is not let in, and its own worker never sees the row in between.
+      acceptsNoSessions(stage, 'n3');
+      const replays = pausesReplay(stage.server('n3'));
+      stage.configureStandbyNames('ANY 2 (n2, n4, n5)');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(5000);
+      switchesOffWithOne(stage);
+      replays();
+      votersChangeSides(stage, stalls);
+      Reflect.deleteProperty(stage.server('n3'), 'accept');
+    },
+    without: {
+      rule: 'a promotion holds commits while one of its voters shows an older row',
+      replacements: one('core/election/new-epoch.js', 'compareRegistry(row, ours) < 0', 'false'),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I19 the checkpointer is busy on the only standby that has the row which ends sync',
+    why: 'a hold that is set again for the promotion does not come into force',
+    setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
+    play(stage) {
+      switchesOffWithOne(stage);
+      stage.at('n3', 'nodes-frozen', () => {
+        stage.server('n3').checkpointerBusyUntil = stage.now + 15_000;
+      });
+      votersChangeSides(stage);
+    },
+    without: {
+      rule: 'standbys keep the hold until the row that ends sync is established',
+      replacements: one('core/roles/reconcile-standbys.js', 'isRowEstablished(k)', 'true'),
+      shows: /S1|S4/,
+    },
+  },
+  {
+    name: 'I21 a candidate writes over the ballots of a rival, learns that sync is off, and begins anew',
+    why: 'in its next round all ballots are its own',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: lagging },
+    play(stage) {
+      const late = ['n3', ...lagging];
+      const ballotOn = (name: string) => ballotOf(stage.server(name).configuration.primaryConninfo);
+      acceptsNoSessions(stage, 'n1');
+      acceptsNoSessions(stage, 'n2', ['n1']);
+      stage.run(16_000);
+      const stalls = late.map((name) => pausesReplay(stage.server(name)));
+      stage.configureStandbyNames('');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.run(6000);
+      stage.powerOff('n1');
+      standsAlone(stage, 'n2', 'n3');
+      stage.at('n2', 'nodes-frozen', () => {
+        stage.server('n2').checkpointerBusyUntil = stage.now + 15_000;
+      });
+      stage.at('n2', 'promoting', () => {
+        stage.isolate('n2');
+        resetVotes(stage, 'n2', late);
+      });
+      stage.at('n2', 'election-first', () => stage.cut('n2', 'n3'));
+      stage.untilDecision('n2', 'promoted');
+      const first = ballotOn('n4');
+      // Only a core that does not wait for their replay writes its ballots there (P45).
+      stage.untilDecided('n3', 'votes-held');
+      writesOn(stage, [], 2000, () => lagging.every((name) => ballotOn(name) > first), 1);
+      stage.run(150);
+      stage.endSessionOn('n4', 'n3');
+      for (const end of stalls) end();
+      writesOn(stage, ['n2', 'n3'], 15_000);
+    },
+    without: {
+      rule: 'a ballot that took the place of one whose lease may run is not taken for an own one',
+      replacements: [
+        ...one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
+        ...noProof,
+        ...pointsBeforeReplay,
+      ],
+      shows: /S1/,
+    },
+  },
+  {
+    name: 'I21 a ballot is taken away and written again by a rival while its first writer is cut off',
+    why: 'it looks like the own one',
+    setting: {
+      nodes: 5,
+      names: 'ANY 1 (n3, n4, n5)',
+      neverMaster: ['n4', 'n5'],
+    },
+    play(stage) {
+      const three = ['n3', 'n4', 'n5'];
+      // Only n4 gets the ballot of n3.
+      const n5 = stage.server('n5');
+      stage.cluster.network.setSlow(n5.machine, stage.server('n3').machine, 30);
+      stage.cut('n2', three);
+      seemsDead(stage, 'n1', three);
+      stage.until('n4 has a ballot', () => ballotOf(stage.server('n4').configuration.primaryConninfo) > 1);
+      stage.endSessionOn('n5', 'n3');
+      stage.cut('n3', 'n5');
+      stage.run(100);
+      stage.isolate('n3');
+      stage.endSessionOn('n4', 'n3');
+      stage.heal(['n1', 'n2'], ['n4', 'n5']);
+      stage.run(30_000);
+      stage.configureStandbyNames('');
+      stage.run(10_000);
+      stage.isolate('n1');
+      stage.powerOff('n1');
+      workerStartsServer(stage, 'n1');
+      stage.at('n2', 'promoting', () => {
+        stage.host('n1').killWorker();
+        seemsDead(stage, 'n2', ['n4']);
+        stage.heal('n3', ['n1', 'n4']);
+      });
+      stage.untilDecision('n2', 'promoted');
+      writesOn(stage, ['n2', 'n3'], 15_000);
+    },
+    without: {
+      rule: 'after a gap in the looks no ballot is known to be the own one',
+      replacements: one('core/links/links.js', '|| isAfterGap', ''),
+      shows: /S1/,
+    },
+  },
+  {
+    name: 'I8 a master that alone has the row which ends sync claims after an election',
+    why: 'its names of before would let commits go, in an epoch below that of the election',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      const server = stage.server('n1');
+      stage.at('n1', 'sync-change', () => stage.isolate('n1'));
+      server.alterSystem({ userNames: '' });
+      server.reload();
+      stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+      stage.powerOff('n1');
+      stage.at('n2', 'promoting', () => stage.isolate('n2'));
+      stage.untilDecision('n2', 'promoted');
+      stage.run(20_000);
+      stage.heal('n1', 'n3');
+      stage.host('n1').powerOn();
+      server.start();
+      stage.run(11_000);
+      const commit = stage.write('n1');
+      stage.at('n1', 'nodes-frozen', () => stage.stallStream('n3'));
+      stage.host('n1').startWorker();
+      stage.untilDecision('n1', 'nodes-frozen');
+      stage.run(5);
+      stage.powerOff('n1');
+      stage.resetStream('n3');
+      stage.heal('n2', 'n3');
+      stage.until(
+        'n3 is given up for a rejoin',
+        () => !stage.has('n3', commit) || stage.decisions('rejoin-started', 'n3').length > 0,
+        200_000,
+      );
+      stage.expect('n2 has what was acknowledged', !commit.acknowledged || stage.has('n2', commit));
+      stage.untilMaster('n2');
+    },
+    without: {
+      rule: 'a claim holds commits where the row of one of its voters wishes sync',
+      replacements: [
+        ...one('core/lease/lease.js', '[k.registry, ...rows]', '[k.registry]'),
+        ...rivalsByOwnTtl,
+      ],
+      shows: /what was acknowledged|S3/,
+    },
+  },
+];

@@ -1,0 +1,67 @@
+/** A witness is replaced while a node is away, and its row is deleted as `del-witness` advises: for that node it is a voter still (I14, I23). */
+import type { Voter } from '../../../../src/core/model/types.js';
+import { one, type Scenario, type Without } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { changeNodes, removeNode, writesOn } from '../steps/cluster.js';
+
+const setting = { nodes: 2, witnesses: 2, names: 'ANY 1 (n1, n2)' };
+
+const without: Without = {
+  rule: 'a witness without a row is of no majority',
+  replacements: one('core/election/freeze.js', 'e.lossAccepted || remembers(k, voter)', 'true'),
+  shows: /^S[123]: /,
+};
+
+/** Two nodes and w1. Gives w2, to be added later. */
+function withOneWitness(stage: Stage): readonly Voter[] {
+  const spare = stage.row('n1').nodes.filter(({ name }) => name === 'w2');
+  removeNode(stage, 'w2');
+  stage.run(5000);
+  return spare;
+}
+
+function replaceWitness(stage: Stage, master: string, spare: readonly Voter[]): void {
+  const votes = (name: string) => stage.row(master).voters.some((voter) => voter.name === name);
+  changeNodes(stage, (nodes) => [...nodes, ...spare], master);
+  stage.until('w2 votes', () => votes('w2'));
+  removeNode(stage, 'w1', master);
+  stage.until('w1 votes no more', () => !votes('w1'));
+  stage.run(20_000);
+  stage.say('the row on w1 is deleted');
+  stage.server('w1').kept.clear();
+  stage.writeThrough(master);
+}
+
+export const replacedWitness: readonly Scenario[] = [
+  {
+    name: 'I14 a standby comes back when the master is lost, and finds the witness of before without its row',
+    why: 'that row was all that told it of the new voters, and that the master went on alone',
+    setting,
+    play(stage) {
+      const spare = withOneWitness(stage);
+      stage.powerOff('n2');
+      stage.untilDecision('n1', 'went-async');
+      replaceWitness(stage, 'n1', spare);
+      stage.powerOff('n1');
+      stage.boot('n2');
+      writesOn(stage, ['n2'], 90_000, undefined, 500);
+      stage.expectNotDecided('promoting');
+    },
+    without,
+  },
+  {
+    name: 'I14 the master of before comes back, reaches only the witness of before, and that has no row',
+    why: 'that row was all that told it of the next master',
+    setting,
+    play(stage) {
+      const spare = withOneWitness(stage);
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      replaceWitness(stage, 'n2', spare);
+      stage.cut('n1', 'n2');
+      stage.boot('n1');
+      writesOn(stage, ['n1', 'n2'], 90_000, undefined, 500);
+    },
+    without,
+  },
+];

@@ -1,0 +1,222 @@
+/** `pgkeeper failover --accept-data-loss`: what an operator's word may give up, and what not. */
+
+import { withMaintenance } from '../../model/planned-work.js';
+import { forkUnknown } from '../6-no-lost-commit/manual-promotions.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { mustServe } from '../steps/cluster.js';
+
+function acceptLoss(stage: Stage, ...names: readonly string[]): void {
+  for (const name of names) stage.server(name).operatorWord = true;
+}
+
+function takeBack(stage: Stage, ...names: readonly string[]): void {
+  for (const name of names) stage.server(name).operatorWord = null;
+}
+
+/** What is lost or overtaken is what they accept: only the given rules are judged, until the judge is called back. */
+export function acceptsAnyLoss(stage: Stage, judged: readonly string[] = ['S1']): () => void {
+  const { watcher } = stage.cluster;
+  const violate = watcher.violate.bind(watcher);
+  watcher.violate = (rule, what) => {
+    if (judged.includes(rule)) violate(rule, what);
+  };
+  return () => {
+    watcher.violate = violate;
+  };
+}
+
+export const forcedFailovers: readonly Scenario[] = [
+  {
+    name: 'I6 an operator accepts the loss of voters that were cut off a moment ago',
+    why: 'a master among them may hold its lease; given up is only who was silent for T',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.writeAll();
+      stage.cut('n2', ['n1', 'n3']);
+      acceptLoss(stage, 'n2');
+      stage.neverMaster(['n2'], 8000);
+      takeBack(stage, 'n2');
+      stage.run(3000);
+      stage.heal('n2');
+      stage.untilMaster('n1');
+    },
+  },
+  {
+    name: 'I6 two operators accept the loss at once, on the two nodes that are left',
+    why: 'each of them may count both: the majority of two is two, whatever quorum says',
+    setting: { nodes: 5, names: '' },
+    play(stage) {
+      const left = ['n4', 'n5'];
+      stage.powerOff('n1', 'n2', 'n3');
+      stage.run(40_000);
+      stage.writeAll();
+      let over = false;
+      for (const name of left)
+        stage.at(name, 'operator-failover', () => {
+          if (!over) stage.cut('n4', 'n5');
+        });
+      acceptLoss(stage, ...left);
+      stage.run(5000);
+      takeBack(stage, ...left);
+      stage.run(5000);
+      stage.expectNotDecided('promoting');
+      over = true;
+      stage.heal('n4', 'n5');
+      acceptLoss(stage, 'n4');
+      stage.untilMaster('n4');
+      takeBack(stage, 'n4');
+      stage.writeThrough('n4');
+    },
+  },
+  {
+    name: 'no standby has a priority above 0, and an operator names one when the master is lost',
+    why: 'priority keeps a node from standing by itself; nothing is lost by its being named',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
+    play(stage) {
+      const commit = stage.writeThrough('n1');
+      stage.powerOff('n1');
+      stage.neverMaster(['n2', 'n3'], 40_000);
+      stage.expectDecided('election-aborted', 'n2');
+      // Without any loss accepted.
+      stage.server('n2').operatorWord = false;
+      stage.untilMaster('n2');
+      stage.expect('the commit is there', stage.has('n2', commit));
+      takeBack(stage, 'n2');
+      stage.writeThrough('n2');
+    },
+    without: {
+      rule: "an operator's word passes over the ranking, in which priority 0 has no place",
+      replacements: one('core/election/candidacy.js', '!e.byOperator && !goesFirst', '!goesFirst'),
+      shows: /n2 is master/,
+    },
+  },
+  {
+    name: 'I21 an operator accepts the loss while a majority is there, and the old master still acknowledges',
+    why: 'the restriction that makes it safe not to wait for the lease of a synchronous master is waived by that word',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
+    play(stage) {
+      acceptsAnyLoss(stage);
+      stage.writeAll();
+      stage.run(1000);
+      stage.cut(['n1', 'n5'], ['n2', 'n3', 'n4']);
+      stage.host('n1').stallWorker();
+      acceptLoss(stage, 'n2');
+      stage.run(30_000);
+    },
+    without: {
+      rule: 'whoever accepts the loss waits for the lease of the old master, with sync in effect too',
+      replacements: one(
+        'core/election/voting.js',
+        'registry.syncNeeded > 0 && !e.lossAccepted',
+        'registry.syncNeeded > 0',
+      ),
+      shows: /S1/,
+    },
+  },
+  {
+    name: 'I7 an operator gives up the larger half, which comes back while it is cut off',
+    why: 'it is a majority of the old cluster and fights for epochs of its own; when both see each other one has to end',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
+    play(stage) {
+      const judge = acceptsAnyLoss(stage, []);
+      const [lost, kept] = [
+        ['n1', 'n4', 'n5'],
+        ['n2', 'n3'],
+      ];
+      stage.run(1000);
+      stage.powerOff(...lost);
+      stage.run(40_000);
+      acceptLoss(stage, 'n2');
+      stage.untilMaster('n2');
+      takeBack(stage, 'n2');
+      stage.run(5000);
+      stage.cut(lost, kept);
+      stage.boot(...lost);
+      stage.untilAnyMaster(lost, 120_000);
+      stage.run(5000);
+      stage.heal(lost, kept);
+      stage.run(80_000);
+      judge();
+      const writable = stage.cluster.writable.map(({ name }) => name);
+      stage.expect('one of them takes writes', writable.length === 1);
+    },
+    without: {
+      rule: 'an epoch by an operator’s word is far above those of the voters that were given up',
+      replacements: one('core/election/freeze.js', 'isForced(k) ? epochsOfTheLost : 1', '1'),
+      shows: /one of them takes writes/,
+    },
+  },
+  {
+    name: 'I13 a standby that lags is promoted in psql after the master died',
+    why: 'no election proved anything before that: it is no promotion that was cut off, and who has more is no standby of it',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      for (const { server } of stage.cluster.hosts) server.seemsToStream = true;
+      stage.stallStream('n3');
+      const commit = stage.writeThrough('n1');
+      stage.run(100);
+      stage.powerOff('n1');
+      stage.resetStream('n3');
+      stage.letStreamGo('n3');
+      stage.run(50);
+      stage.expect('n3 lacks it', !stage.has('n3', commit));
+      stage.server('n3').recovery.requestPromotion();
+      stage.run(90_000);
+    },
+    without: {
+      rule: 'who follows a promotion without a row is seen on the side of the candidate, too',
+      replacements: [...one('core/election/freeze.js', '!isKnownToFollow(k, name)', 'false'), ...forkUnknown],
+      shows: /S2/,
+    },
+  },
+  {
+    name: 'I25 a standby in maintenance was once promoted in psql, and the master dies later',
+    why: 'it may not lead, and what it has is less than the others have',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
+    play(stage) {
+      const row = stage.row('n1');
+      stage.server('n1').writeRow(withMaintenance({ ...row, version: row.version + 1 }, 'n3', true));
+      stage.host('n1').hint();
+      stage.run(3000);
+      stage.server('n3').recovery.requestPromotion();
+      stage.untilDecided('n3', 'server-retired');
+      stage.run(2000);
+      stage.server('n3').start();
+      stage.run(60_000);
+      stage.writeThrough('n1');
+      stage.powerOff('n1');
+      mustServe(stage, 120_000);
+    },
+    without: {
+      rule: 'a shorter log that no election fought for is not ahead',
+      replacements: one('core/election/overtaken.js', 'isLostPromotion(theirs, ours)', 'false'),
+      shows: /L1/,
+    },
+  },
+  {
+    name: 'I17 the former master is up as a standby, and is promoted in psql before anybody is elected',
+    why: 'it has all votes and sees nothing newer, but no row tells of its timeline',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
+    play(stage) {
+      const { server } = stage.host('n1');
+      server.crash('kill -9');
+      stage.untilDecision('n1', 'server-started');
+      stage.host('n1').killWorker();
+      stage.run(15_000);
+      server.recovery.requestPromotion();
+      stage.until('n1 is promoted', () => server.writable);
+      stage.host('n1').startWorker();
+      stage.untilMaster('n1');
+      stage.writeThrough('n1');
+      // Nobody is brought back from a master without such a row.
+      stage.server('n3').recovery.requestPromotion();
+      stage.untilDecision('n3', 'rejoined');
+    },
+    without: {
+      rule: 'a claim on a timeline without a row does not keep its epoch',
+      replacements: one('core/election/freeze.js', '!hasUnrecordedPromotion(ours) &&', ''),
+      shows: /^L1: /,
+    },
+  },
+];

@@ -1,0 +1,118 @@
+/** All hosts go down, and the master comes back with the data of an earlier backup (I31). */
+import { fileBytes } from '../../model/replication.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { restartWorker } from '../steps/cluster.js';
+import type { Commit } from '../steps/streams.js';
+
+const setting = { nodes: 3, names: 'ANY 1 (n1, n2, n3)' };
+
+/** Returns an acknowledged commit that the backup lacks. The standbys and their workers run afterwards. */
+function restoreMaster(stage: Stage): Commit {
+  const { server } = stage.host('n1');
+  const backup = server.end;
+  server.append(5000);
+  const commit = stage.writeThrough('n1');
+  stage.run(100);
+  stage.powerOff('n1', 'n2', 'n3');
+  server.branch = stage.cluster.newBranch(server.branch.tli, server.branch, backup, 'n1');
+  server.end = backup;
+  server.append(100);
+  stage.bootServerFirst('n2');
+  stage.bootServerFirst('n3');
+  stage.run(1000);
+  return commit;
+}
+
+export const restoredMasters: readonly Scenario[] = [
+  {
+    name: 'I31 the master is restored from a backup and claims its place',
+    why: 'it gets every vote and sees no newer epoch',
+    setting,
+    play(stage) {
+      const commit = restoreMaster(stage);
+      stage.bootServerFirst('n1');
+      const next = stage.untilAnyMaster(['n1', 'n2', 'n3']);
+      stage.expect('the master has the commit', stage.has(next, commit));
+      stage.untilDecided('n1', 'rejoined');
+    },
+    without: {
+      rule: 'a master that is behind a standby on its own timeline fences itself',
+      replacements: one('core/step.js', 'fenceIfRestored(k, turn);', ''),
+      shows: /the master has the commit|is master|^S\d/,
+    },
+  },
+  {
+    name: 'I31 the master is restored from a backup and runs without its worker',
+    why: 'the standbys still point at it, and PostgreSQL would stream its new WAL over theirs',
+    setting,
+    play(stage) {
+      restoreMaster(stage);
+      stage.host('n1').powerOn();
+      stage.server('n1').start();
+      for (const name of ['n2', 'n3']) stage.untilDecided(name, 'master-behind-seen');
+      stage.host('n1').startWorker();
+      stage.untilAnyMaster(['n2', 'n3']);
+    },
+    without: {
+      rule: 'a standby that is ahead of its master stops streaming from it',
+      replacements: one('core/roles/standby.js', 'avoidRestoredMaster(k, turn, role, master)', 'false'),
+      shows: /decides master-behind-seen|^S\d/,
+    },
+  },
+  {
+    name: 'I31 the master is restored as a standby, and the only node with the last commit is away',
+    why: 'the former master would stand in for that member of R',
+    setting,
+    play(stage) {
+      const { server } = stage.host('n1');
+      const backup = server.end;
+      stage.writeThrough('n1');
+      stage.run(100);
+      stage.stallStream('n2');
+      const commit = stage.writeThrough('n1');
+      stage.powerOff('n1', 'n2', 'n3');
+      server.end = backup;
+      server.standbySignal = true;
+      stage.bootServerFirst('n1');
+      stage.bootServerFirst('n2');
+      stage.neverMaster(['n1', 'n2'], 60_000);
+      stage.bootServerFirst('n3');
+      stage.expect('the master has the commit', stage.has(stage.untilAnyMaster(['n1', 'n2', 'n3']), commit));
+    },
+    without: {
+      rule: 'a former master that was seen to lack its own WAL stands in for nobody',
+      replacements: one('core/step.js', 'trackLostWal(k);', ''),
+      shows: /^S2|becomes master/,
+    },
+  },
+  {
+    name: 'I31 sync is off, a standby has WAL of its own, and the worker of the master restarts',
+    why: 'that standby is ahead on the same timeline, with the same cluster state',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      const host = stage.host('n3');
+      const { server } = host;
+      host.killWorker();
+      server.stop(() => undefined);
+      stage.until('n3 is down', () => server.life === 'down');
+      server.branch = stage.cluster.newBranch(server.branch.tli, server.branch, server.end, 'n3');
+      server.append(2 * fileBytes);
+      server.recovery.hasOwnWal = true;
+      server.start();
+      host.startWorker();
+      stage.run(20_000);
+      restartWorker(stage);
+      stage.run(20_000);
+      stage.expectNotDecided('master-behind');
+      // A newer cluster state shows n3 to be of another history, so it is copied.
+      stage.configureStandbyNames('ANY 1 (n1, n2)');
+      stage.untilDecided('n3', 'rejoined');
+    },
+    without: {
+      rule: 'a standby that commits do not wait for is not believed against another one',
+      replacements: one('core/roles/restored-master.js', ' && isBelieved(k, link, ours)', ''),
+      shows: /master-behind|^S\d/,
+    },
+  },
+];

@@ -1,0 +1,242 @@
+/** Configuration files with a mistake: PostgreSQL takes nothing over there, and does not start. All others go on (I10, I25). */
+
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { askSwitchover, mustServe, onWrite } from '../steps/cluster.js';
+
+/** Returns what mends them. */
+function breakFilesOf(stage: Stage, ...names: readonly string[]): () => void {
+  for (const name of names) stage.server(name).filesAreBroken = true;
+  return () => {
+    for (const name of names) {
+      const server = stage.server(name);
+      server.filesAreBroken = false;
+      if (server.life === 'up') server.reload();
+    }
+  };
+}
+
+function restart(stage: Stage, name: string): void {
+  stage.server(name).stop(() => undefined);
+  stage.run(2000);
+  stage.server(name).start();
+}
+
+const givesWay = one('core/election/promotion.js', '!answer.readable && ', 'false && ');
+
+export const brokenConfigurationFiles: readonly Scenario[] = [
+  {
+    name: 'I25 sync is switched on in a file with a misspelt parameter, and a standby is restarted later',
+    why: 'names that do not take effect would cost the master its own vote again and again',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n1');
+      stage.server('n1').alterSystem({ userNames: 'ANY 1 (n1, n2, n3)' });
+      stage.run(30_000);
+      stage.server('n2').stop(() => undefined);
+      stage.run(3000);
+      stage.server('n2').start();
+      stage.run(60_000);
+      stage.expect('n1 is master', stage.isMaster('n1'));
+      fix();
+      stage.run(20_000);
+      stage.expect('sync is on', stage.row('n1').syncNeeded === 1);
+    },
+  },
+  {
+    name: 'I25 sync is switched on while the files of both standbys have a mistake',
+    why: 'the hold cannot take effect there, and the master would lose their votes for that',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n2', 'n3');
+      stage.configureStandbyNames('ANY 1 (n1, n2, n3)');
+      stage.run(60_000);
+      mustServe(stage, 60_000);
+      fix();
+      stage.run(60_000);
+      stage.expectNotDecided('lease-lapsed');
+    },
+    without: {
+      rule: 'a session does not end for a setting that does not take effect',
+      replacements: [],
+      inModel(cluster) {
+        for (const { server } of cluster.hosts) server.endsForNames = true;
+      },
+      shows: /lease-lapsed/,
+    },
+  },
+  {
+    name: 'I25 the files of the master have a mistake, and both standbys are restarted one after the other',
+    why: 'a hold that does not take effect would keep its only session busy until its claim is over, and it could not be started again',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n1');
+      stage.run(10_000);
+      restart(stage, 'n2');
+      stage.run(1000);
+      restart(stage, 'n3');
+      stage.run(60_000);
+      stage.expect('n1 is master', stage.isMaster('n1'));
+      fix();
+    },
+    without: {
+      rule: 'a hold that did not take effect is not asked for again at once',
+      replacements: one('core/election/election-round.js', 'holdEveryMs = 5000', 'holdEveryMs = 0'),
+      shows: /n1 is master|^L1: /,
+    },
+  },
+  {
+    name: 'I25 the files of the best standby have a mistake when the master is lost',
+    why: 'its hold would never end after the promotion, or it would never be promoted, and nobody else either',
+    setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n2');
+      stage.run(30_000);
+      stage.powerOff('n1');
+      mustServe(stage, 90_000);
+      fix();
+    },
+    without: { rule: 'such a candidate gives way', replacements: givesWay, shows: /^L1: / },
+  },
+  {
+    name: 'I28 a switchover to a node whose files have a mistake',
+    why: 'the same, and people asked for it',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n2');
+      stage.run(10_000);
+      askSwitchover(stage, 'n2');
+      stage.run(1000);
+      mustServe(stage, 60_000);
+      fix();
+    },
+    without: { rule: 'the same', replacements: givesWay, shows: /^L1: / },
+  },
+  {
+    name: 'I10 a file that says nothing of the names has a mistake while the worker is restarted, and is mended',
+    why: 'its empty line would pass for a new wish, and sync be switched off',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', onlyOnMaster: true },
+    play(stage) {
+      stage.run(5000);
+      for (const name of ['n2', 'n3']) stage.server(name).filesSayEmpty = true;
+      stage.powerOff('n1');
+      const master = stage.untilAnyMaster(['n2', 'n3']);
+      stage.run(20_000);
+      const fix = breakFilesOf(stage, master);
+      stage.run(3000);
+      stage.host(master).stopWorker();
+      stage.run(300);
+      stage.host(master).startWorker();
+      stage.run(20_000);
+      fix();
+      stage.run(20_000);
+      stage.expect('sync is still wished', stage.row(master).syncWished === 1);
+    },
+    without: {
+      rule: 'files that cannot be read are read for the first time when they are mended',
+      replacements: one('core/replication/master-sync.js', 'answer.readable ? file : undefined', 'file'),
+      shows: /sync is still wished/,
+    },
+  },
+  {
+    name: 'I25 the same after sync was switched off, whose hold that standby still has',
+    why: 'it would be promoted, and acknowledge nothing',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n2');
+      stage.run(10_000);
+      stage.configureStandbyNames('');
+      stage.run(20_000);
+      stage.powerOff('n1');
+      mustServe(stage, 90_000);
+      fix();
+    },
+    without: {
+      rule: 'a candidate that is under hold and cannot end it gives way, too',
+      replacements: one(
+        'core/election/promotion.js',
+        'if (!answer.readable &&',
+        'if (willSync(k, e) && !answer.readable &&',
+      ),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I28 the same mistake is on all servers, and people ask for a switchover',
+    why: 'the master would stop, and not start again',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n1', 'n2', 'n3');
+      stage.run(10_000);
+      askSwitchover(stage, 'n2');
+      stage.run(10_000);
+      stage.expect('n1 is master', stage.isMaster('n1'));
+      fix();
+    },
+    without: {
+      rule: 'a master whose files have a mistake does not hand over',
+      replacements: one('core/switchover/switchover-target.js', '!m.filesWork', 'false'),
+      shows: /n1 is master/,
+    },
+  },
+  {
+    name: 'I10 the files of the master have a mistake, its only standby is away for a while, and later the master is lost',
+    why: 'a row that says degraded, and names that go on as before: whoever acknowledged everything could not lead',
+    setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
+    play(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n1');
+      stage.run(5000);
+      stage.server('n2').stop(() => undefined);
+      stage.run(40_000);
+      stage.server('n2').start();
+      stage.run(60_000);
+      stage.powerOff('n1');
+      mustServe(stage, 60_000);
+      fix();
+    },
+    without: {
+      rule: 'the synchronous set is not changed while no names take effect',
+      replacements: one('core/replication/master-sync.js', '!m.filesWork || ', ''),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I16 degraded, and the files of the master have a mistake: its worker is restarted, and it is cut off as its claim writes the row',
+    why: 'it would wait for its votes under a hold that is not in force, and acknowledge all the while',
+    setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
+    play(stage) {
+      stage.server('n2').stop(() => undefined);
+      stage.untilDecision('n1', 'went-async');
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n1');
+      const { epoch } = stage.row('n1');
+      onWrite(
+        stage,
+        'n1',
+        (row) => row.epoch > epoch,
+        () => stage.isolate('n1'),
+      );
+      stage.host('n1').stopWorker();
+      stage.run(300);
+      stage.host('n1').startWorker();
+      stage.run(60_000);
+      const commit = stage.write('n1');
+      stage.run(1000);
+      stage.expect('it acknowledges nothing', !commit.acknowledged);
+      fix();
+    },
+    without: {
+      rule: 'who waits for its votes has proof that commits wait',
+      replacements: one('core/election/new-epoch.js', 'if (registry.syncNeeded > 0)', 'if (true)'),
+      shows: /acknowledges nothing/,
+    },
+  },
+];

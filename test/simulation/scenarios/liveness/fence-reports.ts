@@ -1,0 +1,66 @@
+/** What a former master's own worker shows of it on the other servers, and how long that counts. */
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+
+/** n1 comes up as a standby that streams and takes no session until there is room. */
+function crashOnFullDisk(stage: Stage): () => void {
+  const { server } = stage.host('n1');
+  const accept = server.accept.bind(server);
+  server.accept = (connection, kind, database, answer) =>
+    server.inRecovery ? answer('speaks') : accept(connection, kind, database, answer);
+  server.crash('a full disk');
+  return () => {
+    server.accept = accept;
+  };
+}
+
+export const fenceReports: readonly Scenario[] = [
+  {
+    name: 'B10 a crashed master is up again as a standby, and its disk is too full for a session',
+    why: 'it answers and streams, so it looks like a master that is busy',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', settings: { fastFailover: false } },
+    play(stage) {
+      const makeRoom = crashOnFullDisk(stage);
+      stage.untilDecision('n1', 'server-refuses');
+      stage.untilAnyMaster(['n2', 'n3'], 20_000);
+      makeRoom();
+    },
+    without: {
+      rule: 'the word of its own worker counts where it takes no sessions',
+      replacements: one('core/detection/suspicion.js', 'return last.fenced &&', 'return false &&'),
+      shows: /one of n2, n3 is master/,
+    },
+  },
+  {
+    name: 'I26 a master was fenced once, and one standby has been cut off from it since then',
+    why: 'what its worker showed there stands in a session that outlives the cut, and votes are free for a moment when that worker is started again',
+    setting: {
+      nodes: 3,
+      names: 'ANY 1 (n1, n2, n3)',
+      neverMaster: ['n2'],
+      settings: { fastFailover: false },
+    },
+    play(stage) {
+      const makeRoom = crashOnFullDisk(stage);
+      const isShown = () =>
+        [...stage.server('n3').sessions].some(({ owner, fenced }) => owner === 'n1' && fenced);
+      stage.until('n3 sees it fenced', isShown);
+      stage.cut('n1', 'n3');
+      makeRoom();
+      stage.untilMaster('n1', 60_000);
+      stage.writeThrough('n1');
+      stage.run(20_000);
+      stage.forgetDecisions();
+      stage.host('n1').killWorker();
+      stage.run(2000);
+      stage.host('n1').startWorker();
+      stage.neverMaster(['n3'], 20_000);
+      stage.expectNotDecided('election-started', 'n3');
+    },
+    without: {
+      rule: 'such a word is as old as a lease at most',
+      replacements: one('core/detection/suspicion.js', '&& k.now - last.saidAt < k.settings.leaseTtlMs', ''),
+      shows: /one of n3 becomes master/,
+    },
+  },
+];

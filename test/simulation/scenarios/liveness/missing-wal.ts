@@ -1,0 +1,250 @@
+/** Standbys that need WAL which the master has removed, and one that only seems to. */
+import { ballotText } from '../../../../src/core/history/ballot.js';
+import { removeWal } from '../../faults/process-faults.js';
+import type { Server } from '../../model/server.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { killWorkerAndGuard } from '../steps/guards.js';
+
+const notOvertaken = one(
+  'core/election/overtaken.js',
+  'return hasUnrecordedPromotion(theirs) && isSettled(theirs)',
+  'return false && isSettled(theirs)',
+);
+
+export const missingWal: readonly Scenario[] = [
+  {
+    name: 'I25 a standby was away for longer than the WAL that it needs is kept',
+    why: 'nobody can send it what it lacks, so it would ask for it for ever',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.powerOff('n3');
+      stage.writeThrough('n1');
+      stage.run(1000);
+      for (const name of ['n1', 'n2']) removeWal(stage.server(name));
+      stage.boot('n3');
+      stage.untilDecision('n3', 'rejoined');
+      stage.expectNotDecided('election-started');
+    },
+    without: {
+      rule: 'a node is copied afresh when the master has removed the WAL that it needs',
+      replacements: one('core/roles/coming-back.js', "if (wal === 'gone')", 'if (false)'),
+      shows: /n3 decides rejoined/,
+    },
+  },
+  {
+    name: 'I25 the same, and it was last pointed at that master in an election that failed',
+    why: 'it would wait for the outcome of that election, and it is pointed where it should be',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      const { server } = stage.host('n3');
+      stage.powerOff('n3');
+      stage.writeThrough('n1');
+      stage.run(1000);
+      for (const name of ['n1', 'n2']) removeWal(stage.server(name));
+      server.alterSystem({
+        primaryConninfo: `host=n1 port=5432 application_name=n3 fallback_application_name=${ballotText(9)}`,
+      });
+      stage.boot('n3');
+      stage.untilDecision('n3', 'rejoined');
+    },
+    without: {
+      rule: 'the master takes the ballot of a failed election away also from who is pointed at it',
+      replacements: one('core/roles/reconcile-standbys.js', ' || isOutvoted(k, obs));', ');'),
+      shows: /n3 decides rejoined/,
+    },
+  },
+  {
+    name: 'I25 the master fails while such a standby waits for its copy',
+    why: 'the next master needs its vote, and it can follow nobody before it is copied',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    play(stage) {
+      stage.powerOff('n3');
+      stage.writeThrough('n1');
+      stage.untilDecision('n1', 'sync-changed');
+      for (const name of ['n1', 'n2']) removeWal(stage.server(name));
+      stage.boot('n3');
+      stage.until('n3 is there', () => stage.host('n3').state === 'standby:connected');
+      stage.run(stage.cluster.topology.settings.leaseTtlMs);
+      stage.powerOff('n1');
+      stage.untilDecision('n3', 'rejoined', 180_000);
+      stage.untilMaster('n2');
+      stage.writeThrough('n2');
+    },
+  },
+  {
+    name: 'I25 the only standby that is left needs a copy, and the master needs its vote',
+    why: 'the row that would let commits through without standbys is on no majority, and a copied server has no vote',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.powerOff('n3');
+      stage.writeThrough('n1');
+      stage.untilDecision('n1', 'sync-changed');
+      stage.resetStream('n2');
+      for (let i = 0; i < 20; i++) stage.write('n1');
+      removeWal(stage.server('n1'));
+      stage.untilDecision('n2', 'rejoined', 180_000);
+      stage.untilMaster('n1');
+      stage.writeThrough('n1');
+    },
+    without: {
+      rule: 'a master under which nobody can follow lets those leave that must be copied',
+      replacements: one('core/roles/master.js', 'if (isStuck(k, turn, m))', 'if (false)'),
+      shows: /n2 decides rejoined/,
+    },
+  },
+  {
+    name: 'I25 one of two that vote restarts, and the other one lacks WAL since then',
+    why: 'its row is to be established once more before anything is changed, and commits wait for that standby all the while',
+    setting: { nodes: 2, names: 'ANY 1 (n1, n2)', settings: { quorum: 'strict' } },
+    play(stage) {
+      const { server } = stage.host('n1');
+      stage.resetStream('n2');
+      server.crash('a backend');
+      server.start();
+      stage.until('n1 is up', () => server.life === 'up');
+      for (let i = 0; i < 20; i++) stage.write('n1');
+      removeWal(server);
+      stage.untilDecision('n2', 'rejoined', 180_000);
+      stage.untilMaster('n1');
+      stage.writeThrough('n1');
+    },
+    without: {
+      rule: 'a master whose commits wait for nobody but a standby to be copied lets that one leave',
+      replacements: one('core/replication/sync-change.js', '&& isServed(k)', ''),
+      shows: /n2 decides rejoined/,
+    },
+  },
+  {
+    name: 'I17 a standby replays with a delay, and the master has removed that WAL long ago',
+    why: 'it has all of it, and its people may have paused it to get something back; a copy would destroy that',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2)', neverMaster: ['n3'] },
+    play(stage) {
+      const { server } = stage.host('n3');
+      for (let i = 0; i < 20; i++) stage.writeThrough('n1');
+      server.stop(() => undefined);
+      stage.until('n3 is down', () => server.life === 'down');
+      stage.writeThrough('n1');
+      for (const name of ['n1', 'n2']) removeWal(stage.server(name));
+      server.readsWalMs = 150_000;
+      server.start();
+      stage.until('n3 is up', () => server.life === 'up');
+      stage.run(140_000);
+      stage.expectNotDecided('rejoin-started', 'n3');
+      server.readsWalMs = null;
+    },
+    without: {
+      rule: 'only who has replayed what it has can lack WAL',
+      replacements: [
+        ...one('core/roles/coming-back.js', '(!isSettled(ours) && !mayNeverSettle(ours))', 'false'),
+        ...one('core/roles/coming-back.js', '!isSettled(ours) && !ours.waitsForWal', 'false'),
+        ...one('core/roles/missing-wal.js', 'if (ours.replayHeldUp)', 'if (false)'),
+        ...one('core/roles/missing-wal.js', 'if (!ours.waitsForWal)', 'if (false)'),
+        ...one('core/roles/master.js', '!obs.fenced && !isSettled(obs)', 'false'),
+      ],
+      shows: /n3 decided rejoin-started/,
+    },
+  },
+  {
+    name: 'I26 a standby replays for long what it has, and the other one is restarted',
+    why: 'both of them and the master vote, so the master has its majority all the while',
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
+    play(stage) {
+      for (let i = 0; i < 20; i++) stage.writeThrough('n1');
+      const [busy, other] = ['n3', 'n2'].map((name) => stage.host(name).server) as [Server, Server];
+      for (const server of [busy, other]) {
+        stage.run(stage.cluster.topology.settings.leaseTtlMs * 2);
+        server.stop(() => undefined);
+        stage.until(`${server.name} is down`, () => server.life === 'down');
+        if (server === busy) server.readsWalMs = 150_000;
+        server.start();
+        stage.until(`${server.name} is up`, () => server.life === 'up');
+      }
+      stage.run(10_000);
+      stage.expectNotDecided('lease-lapsed');
+      busy.readsWalMs = null;
+    },
+    without: {
+      rule: 'a node votes for its master unless it is about to be copied',
+      replacements: [
+        ...one('core/roles/master.js', '!obs.fenced && !isSettled(obs)', 'false'),
+        ...one('core/roles/master.js', 'return !due(k, turn, round + leaveMs)', 'return true'),
+      ],
+      shows: /n1 decided lease-lapsed/,
+    },
+  },
+  {
+    name: 'I25 a promotion that was never finished cannot lead, and the former master has more than it branched off from',
+    why: 'the one waits for a standby that wants the WAL it removed, the other for WAL that nobody can send it',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      stage.cut('n1', ['n2', 'n3']);
+      for (let i = 0; i < 20; i++) stage.write('n1');
+      stage.powerOff('n1');
+      stage.at('n2', 'promoting', () => {
+        stage.powerOff('n3');
+        stage.cluster.world.after(2, () => killWorkerAndGuard(stage.host('n2')));
+      });
+      stage.until('n2 is promoted', () => stage.server('n2').writable);
+      for (let i = 0; i < 5; i++) stage.write('n2');
+      stage.run(100);
+      stage.powerOff('n2');
+      removeWal(stage.server('n2'));
+      stage.heal('n1');
+      stage.boot('n2');
+      stage.until('n2 is fenced', () => stage.host('n2').state === 'fenced');
+      // Its server goes on voting for anybody.
+      killWorkerAndGuard(stage.host('n2'));
+      stage.boot('n1', 'n3');
+      stage.untilMaster('n1', 60_000);
+    },
+    without: {
+      rule: 'for the former master nobody is ahead who followed such a promotion',
+      replacements: notOvertaken,
+      shows: /n1 is master/,
+    },
+  },
+  {
+    name: 'I25 a candidate lacks what two others have, and the one branched off before the end of the other',
+    why: 'with what the former master alone has it could not follow the unfinished promotion any more, and R needs both',
+    setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      promoteWithoutRecord(stage);
+      killWorkerAndGuard(stage.host('n1'));
+      stage.host('n2').startWorker();
+      stage.run(60_000);
+    },
+  },
+  {
+    name: 'I25 the former master stands first, and a promotion that was never finished has branched off before its end',
+    why: 'whoever followed it for a moment would have what only it has, and could not follow that promotion any more',
+    setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3)' },
+    play(stage) {
+      promoteWithoutRecord(stage);
+      stage.host('n2').startWorker();
+      stage.run(60_000);
+    },
+  },
+];
+
+/**
+ * n4 is promoted and dies before its row; only n3 has followed it. n1, the master before, has more than that branched off from, which
+ * nobody acknowledged. n2 has neither.
+ */
+function promoteWithoutRecord(stage: Stage): void {
+  stage.cut('n1', ['n2', 'n3', 'n4']);
+  for (let i = 0; i < 20; i++) stage.write('n1');
+  stage.powerOff('n1');
+  for (const name of ['n2', 'n3']) killWorkerAndGuard(stage.host(name));
+  stage.at('n4', 'promoting', () => {
+    stage.cut('n2', 'n4');
+    stage.cluster.world.after(2, () => killWorkerAndGuard(stage.host('n4')));
+  });
+  stage.until('n4 is promoted', () => stage.server('n4').writable);
+  for (let i = 0; i < 5; i++) stage.write('n4');
+  stage.run(100);
+  stage.powerOff('n4');
+  stage.heal('n1');
+  stage.heal('n2');
+  stage.boot('n1');
+}

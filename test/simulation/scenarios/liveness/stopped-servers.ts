@@ -1,0 +1,110 @@
+/** People stop servers, as they had said before or not, and then another host is lost (I11, I20, I25, I28). */
+import { withMaintenance } from '../../model/planned-work.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+import { askSwitchover, mustServe, writesOn } from '../steps/cluster.js';
+import { withoutGuard } from '../steps/guards.js';
+
+function maintain(stage: Stage, name: string): void {
+  const row = stage.row('n1');
+  stage.server('n1').writeRow({ ...withMaintenance(row, name, true), version: row.version + 1 });
+  stage.host('n1').hint();
+}
+
+export const stoppedServers: readonly Scenario[] = [
+  {
+    name: 'I20 sync off: a master is cut off and has no guard, and its people restart its server while its lease runs',
+    why: 'others are elected T after the cut, and its worker would fence it T after the stop',
+    setting: { nodes: 3, names: '' },
+    play(stage) {
+      stage.writeAll();
+      withoutGuard(stage.host('n1'));
+      stage.isolate('n1');
+      stage.run(6000);
+      stage.server('n1').stop(() => undefined);
+      const master = stage.untilAnyMaster(['n2', 'n3']);
+      stage.run(1000);
+      stage.server('n1').start();
+      writesOn(stage, ['n1', master], 5000, undefined, 5);
+      stage.heal('n1');
+    },
+    without: {
+      rule: 'a stopped master is fenced when its lease is over',
+      replacements: one(
+        'core/own-server/own-server.js',
+        "role.server === 'unknown' || role.server === 'stopped-clean'",
+        "role.server === 'unknown'",
+      ),
+      shows: /^S1: /,
+    },
+  },
+  {
+    name: 'I25 a standby in maintenance is stopped, and a moment later the master is lost',
+    why: 'the others would wait for it until that work is done',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
+    play(stage) {
+      stage.run(5000);
+      maintain(stage, 'n2');
+      stage.run(20_000);
+      stage.server('n2').stop(() => undefined);
+      stage.run(5000);
+      stage.powerOff('n1');
+      mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'who is taken down by its people leaves R at once',
+      replacements: one(
+        'core/replication/master-sync.js',
+        'isTakenDown(k, registry, obs, name) ||',
+        'false ||',
+      ),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I25 the only synchronous standby is in maintenance and runs, its stream is reset, and the master is lost in that moment',
+    why: 'commits would have gone on without it at once, and everybody wait for the master',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
+    play(stage) {
+      stage.run(5000);
+      maintain(stage, 'n2');
+      stage.run(20_000);
+      stage.forgetDecisions();
+      const isAsync = () => stage.decisions('went-async', 'n1').length > 0;
+      for (let i = 0; i < 30 && !isAsync(); i++) {
+        stage.resetStream('n2');
+        for (let ms = 0; ms < 700 && !isAsync(); ms += 10) stage.run(10);
+      }
+      stage.powerOff('n1');
+      mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'whose server answers is not taken down',
+      replacements: one('core/replication/master-sync.js', " || linkOf(k, name)?.session === 'open'", ''),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I28 the new master of two is lost some seconds after a switchover',
+    why: 'until the old one streams, it goes on alone, and what it acknowledges is nowhere else',
+    setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
+    play(stage) {
+      stage.server('n1').readsWalMs = 0;
+      stage.run(5000);
+      askSwitchover(stage, 'n2');
+      stage.untilMaster('n2');
+      // How long its server takes to start and to be rewound is chance; that its worker loses no time in between is not.
+      stage.until('n1 is up as a standby', () => stage.server('n1').life === 'up');
+      stage.run(500);
+      if (stage.decisions('rejoin-started', 'n1').length > 0) stage.untilDecided('n1', 'rejoined');
+      stage.run(2500);
+      stage.powerOff('n2');
+      mustServe(stage, 60_000);
+    },
+    without: {
+      rule: 'the old master looks for the row of the new one',
+      replacements: one('core/roles/standby.js', 'observe(k, turn, heir, successorPollMs)', 'undefined'),
+      shows: /^L1: /,
+    },
+  },
+];
