@@ -1,21 +1,23 @@
--- Makes (or completes) a role for the workers that is not superuser. PostgreSQL 15 and newer; on 14 a worker needs a superuser, because
--- ALTER SYSTEM cannot be granted there. Run it once, on the master, in the database the registry lives in, after
--- CREATE EXTENSION pg_keeper (or `pgkeeper migrate`); roles and grants reach the standbys by replication:
+-- Creates a non-superuser role for the workers, or adds the missing grants to it. Needs PostgreSQL 15 or
+-- newer. On 14 the workers must be superusers, because ALTER SYSTEM cannot be granted there.
+-- Run it on the master, in the registry's database, after `pgkeeper migrate` or CREATE EXTENSION pg_keeper.
+-- Roles and grants replicate to the standbys.
 --
 --   psql -d DBNAME -v role=pgkeeper -f grants.sql
 --   psql -d DBNAME -c '\password pgkeeper'
 --
--- Without psql: run SET pg_keeper.grant_to = 'pgkeeper'; in any client, then, in the same session, the DO statement below as it is.
+-- Without psql, run SET pg_keeper.grant_to = 'pgkeeper'; and then the DO statement below, in one session.
 --
--- The role's conninfo in node_info then needs the password, because dblink lets a role that is not superuser connect only with a
--- password, given in the conninfo and asked for by the other server (scram-sha-256 in its pg_hba.conf). Where the servers authenticate
--- each other by certificate, peer, trust or a password file, add -v without_password=1 (SET pg_keeper.grant_without_password = on;):
--- that grants dblink_connect_u. Mind what it means: the role may then connect to any server as the operating system user of the
--- database server could. pgkeeper's own functions use it only for the conninfo they are given, and may be called by nobody but the
--- roles granted here.
+-- The conninfos in node_info need the role's password. dblink lets a non-superuser connect only if the
+-- conninfo has a password and the other server asks for it (scram-sha-256 in its pg_hba.conf).
 --
--- This role can make itself master of the cluster, read every file of the server and re-point its replication. Guard its password
--- like the superuser's; what it cannot do is end the sessions of superusers.
+-- If the servers authenticate by certificate, peer, trust or a password file, add -v without_password=1 (or
+-- SET pg_keeper.grant_without_password = on;). That grants dblink_connect_u, with which the role can connect
+-- to any server that the operating system user of PostgreSQL can. pgkeeper's functions use it only for the
+-- conninfo that they are given, and only the roles granted here may call them.
+--
+-- This role can make a node master, read every file of the server and re-point its replication. Protect its
+-- password like a superuser's. It cannot terminate the sessions of superusers.
 
 \set ON_ERROR_STOP on
 \if :{?role}
@@ -35,27 +37,27 @@ declare
   statement text;
 begin
   if given is null then
-    raise exception 'give the role: psql -v role=pgkeeper -f grants.sql';
+    raise exception 'no role was given; run: psql -v role=pgkeeper -f grants.sql';
   elsif version < 150000 then
     raise exception 'PostgreSQL 14 cannot grant ALTER SYSTEM: let the workers connect as a superuser';
   elsif dblink is null or to_regclass('pgkeeper.node_info') is null then
-    raise exception 'the pgkeeper objects are not in this database: CREATE EXTENSION pg_keeper CASCADE, or pgkeeper migrate, comes first';
+    raise exception 'the pgkeeper objects are not in this database: first run pgkeeper migrate, or CREATE EXTENSION pg_keeper CASCADE';
   end if;
   if not exists (select from pg_catalog.pg_roles r where r.rolname = given) then
     execute format('create role %I', given);
   end if;
 
   foreach statement in array array[
-    -- pg_basebackup, standbys' own connections and replication slots
+    -- pg_basebackup, streaming replication and replication slots
     'alter role %1$s login replication',
 
-    -- see who streams, every worker's session, all settings
+    -- see the standbys, the workers' sessions and all settings
     'grant pg_monitor to %1$s',
     -- end client sessions before a promotion or when fencing
     'grant pg_signal_backend to %1$s',
     -- make the new timeline visible to pg_rewind at once
     'grant pg_checkpoint to %1$s',
-    -- get in when every ordinary connection is taken (reserved_connections)
+    -- connect when all ordinary connections are in use (reserved_connections)
     case when version >= 160000 then 'grant pg_use_reserved_connections to %1$s' end,
 
     -- the registry
@@ -77,17 +79,17 @@ begin
     'grant execute on function pg_catalog.pg_reload_conf() to %1$s',
     'grant execute on function pg_catalog.pg_wal_replay_pause(), pg_catalog.pg_wal_replay_resume() to %1$s',
     'grant alter system on parameter synchronous_standby_names, primary_conninfo, primary_slot_name, wal_retrieve_retry_interval to %1$s',
-    -- take the mark off a former master that follows again
+    -- unfence a former master that has rejoined
     'grant alter system on parameter pg_keeper.fenced to %1$s',
     -- keep a conninfo out of the log when a function that is called with it fails
     'grant set on parameter log_min_error_statement to %1$s',
-    -- say why a server does not answer, also where libpq speaks another language
+    -- report why a connection failed, even if the server's messages are not in English
     'grant set on parameter lc_messages to %1$s',
 
     -- read pg_keeper.* from the configuration files
     'grant select on pg_catalog.pg_file_settings to %1$s',
     'grant execute on function pg_catalog.pg_show_all_file_settings() to %1$s',
-    -- compare which clients the servers let in
+    -- compare the client rules of the servers
     'grant select on pg_catalog.pg_hba_file_rules to %1$s',
     'grant execute on function pg_catalog.pg_hba_file_rules() to %1$s',
 

@@ -239,7 +239,7 @@ set standard_conforming_strings = on
 as $$
 begin
   if conninfo ~ '^postgres(ql)?://' then
-    -- Only what occurs in addresses and names needs encoding; anything else in the value is not for a URI.
+    -- Encode only the characters that occur in addresses and names. Other values are not passed for a URI.
     return conninfo
       || case when substring(conninfo from '^postgres(?:ql)?://(?:[^@/]*@)?(.*)$') not like '%?%' then '?'
               when conninfo ~ '&$|^[^?]*\?$' then '' else '&' end
@@ -258,12 +258,13 @@ set search_path = pg_catalog, pg_temp
 set standard_conforming_strings = on
 as $$
 declare
-  -- In English, and the pairs that PostgreSQL's translations use. Written as code points for any server encoding.
+  -- The quotation marks of English and of PostgreSQL's translations, as code points so that they work in any
+  -- server encoding.
   quotes constant text := '"\u00ab\u00bb\u201c-\u201e\u300c\u300d';
   reason text;
 begin
   if state = '2F003' then
-    return 'dblink asks a role that is not superuser for a password in the conninfo, and the server to ask for it';
+    return 'dblink asks a role that is not superuser for a password in the conninfo, and the other server must use password authentication';
   end if;
   select string_agg(distinct regexp_replace(masked.text, '^.* failed: (?:\S+:  )?|^.*:  ', ''), '; ')
     into reason
@@ -272,7 +273,7 @@ begin
                         format('[%1$s][^%1$s]*[%1$s]', quotes), '"***"', 'g') as masked(text)
     where line.text ~ '^connection to server .* failed: |^could not translate host name '
        or masked.text ~ '\S:  \S' and line.text !~ '://';
-  return coalesce(nullif(reason, ''), 'libpq does not accept the connection string, or its reason is withheld because it may repeat it');
+  return coalesce(nullif(reason, ''), 'libpq does not accept the connection string, or its message is withheld because it may contain the password');
 end
 $$;
 
@@ -341,7 +342,7 @@ as $$
 begin
   execute format('select %s.dblink_disconnect($1)', pgkeeper.dblink_schema()) using link;
 exception when others then
-  null; -- it was closed already, which is all we want
+  null; -- the connection is already closed
 end
 $$;
 
@@ -361,7 +362,8 @@ declare
   refused  boolean;
 begin
   begin
-    perform set_config('lc_messages', 'C', true); -- in another language connection_failure withholds libpq's own reasons
+    -- connection_failure can show libpq's own reasons only in English.
+    perform set_config('lc_messages', 'C', true);
   exception when insufficient_privilege then
     null;
   end;
@@ -370,13 +372,15 @@ begin
     answer := pgkeeper.link_answer(link, query, deadline);
   exception
     when undefined_object then
-      raise; -- dblink is missing here
+      raise; -- dblink is not installed on this server
     when others then
       get stacked diagnostics state = returned_sqlstate, detail = pg_exception_detail;
-      -- In every language a server's message follows its severity, a colon and two blanks. fe_sendauth is not translated.
+      -- In every language, a server's message follows its severity, a colon and two spaces. fe_sendauth is
+      -- not translated.
       refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
       failure := case
-        -- connect_timeout counts whole seconds and may end one early. The time tells a timeout in any language.
+        -- connect_timeout counts whole seconds and may expire one second early. The elapsed time identifies a
+        -- timeout in any language.
         when link is null and not refused
              and clock_timestamp() >= deadline - least(1000, timeout_ms - 900) * interval '1 ms' then 'no answer in time'
         when link is null then pgkeeper.connection_failure(state, detail)
@@ -388,7 +392,7 @@ begin
 exception when query_canceled then
   perform pgkeeper.link_close(link);
   if clock_timestamp() < deadline then
-    raise; -- somebody cancelled us; that says nothing about the server
+    raise; -- this session was cancelled, which says nothing about the other server
   end if;
   return jsonb_build_object('failure', 'no answer in time');
 end
@@ -424,7 +428,7 @@ begin
     there := pgkeeper.conninfo_override(there, 'port', current_setting('port'));
     there := pgkeeper.conninfo_override(there, 'target_session_attrs', 'any');
     there := pgkeeper.conninfo_override(there, 'sslmode', 'prefer');
-    -- libpq refuses these two beside sslmode=prefer. An older libpq does not know sslnegotiation.
+    -- libpq refuses these two together with sslmode=prefer. An older libpq does not know sslnegotiation.
     if there like '%sslrootcert%system%' then
       there := pgkeeper.conninfo_override(there, 'sslrootcert', '');
     end if;
@@ -485,15 +489,67 @@ begin
       timeout_ms, greatest(timeout_ms - 50, 1)), deadline);
   exception
     when query_canceled or others then
-      -- That session's own statement_timeout comes here under the same SQLSTATE as a cancel of this session.
+      -- The second session's statement_timeout has the same SQLSTATE as a cancel of this session.
       if sqlstate = '57014' and clock_timestamp() < asked_at + timeout_ms * interval '1 ms' then
         perform pgkeeper.link_close(link);
-        raise; -- somebody cancelled us
+        raise; -- this session was cancelled
       end if;
       answer := jsonb_build_object('failure', 'no answer in time')::text;
   end;
   perform pgkeeper.link_close(link);
   return answer::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.ask(conninfo text, query text, timeout_ms integer) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  bound_ms bigint := (select s.setting::bigint from pg_settings s where s.name = 'statement_timeout');
+  answer   jsonb;
+begin
+  -- Before PostgreSQL 16, dblink obeys connect_timeout. A short statement_timeout of the caller works too.
+  if current_setting('server_version_num')::integer < 160000 or bound_ms between 1 and timeout_ms + 2000 then
+    return pgkeeper.ask_directly(conninfo, query, timeout_ms);
+  end if;
+  answer := pgkeeper.ask_through_loopback(conninfo, query, timeout_ms);
+  if answer is not null then
+    return answer;
+  elsif bound_ms > 0 then
+    return pgkeeper.ask_directly(conninfo, query, timeout_ms);
+  end if;
+  raise exception 'cannot query another server with a timeout: this server refuses the loopback connection that is needed for it'
+    using errcode = 'object_not_in_prerequisite_state',
+          hint = format('%sOr run SET statement_timeout = %L in this session and try again.',
+                        case when (select r.rolsuper from pg_roles r where r.rolname = current_user)
+                             then 'In pg_hba.conf, allow the superuser to connect by local socket or from the address of this server. '
+                             else 'A role that is not superuser needs a password in the conninfo, or the right to connect without one '
+                                  '(deploy/grants.sql). ' end, timeout_ms || 'ms');
+end
+$$;
+
+create or replace function pgkeeper.indirect_polling(conninfo text, timeout_ms integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  bounded text := conninfo;
+  logged  text := pgkeeper.hide_statement();
+  answers boolean := false;
+begin
+  if timeout_ms is null or timeout_ms < 1 then
+    raise exception 'timeout_ms must be at least 1' using errcode = 'invalid_parameter_value';
+  end if;
+  if coalesce(btrim(conninfo), '') <> '' then
+    if conninfo like '%connect_timeout%' then
+      -- The conninfo's own connect_timeout may be longer than timeout_ms.
+      bounded := coalesce(pgkeeper.conninfo_override(conninfo, 'connect_timeout', ceil(timeout_ms / 1000.0)::text), conninfo);
+    end if;
+    answers := coalesce(pgkeeper.ask(bounded, 'select 1::text', timeout_ms) ->> 'answer' = '1', false);
+  end if;
+  perform pgkeeper.show_statement(logged);
+  return answers;
 end
 $$;
 
@@ -506,7 +562,7 @@ declare
 begin
   if signal is null or upper(signal collate "C") not in ('SIGUSR1', 'SIGUSR2') then
     raise exception 'unknown signal %', coalesce(quote_literal(left(signal, 63)), 'NULL')
-      using errcode = 'invalid_parameter_value', hint = 'Allowed are ''SIGUSR1'' and ''SIGUSR2''; both tell every worker to read again now.';
+      using errcode = 'invalid_parameter_value', hint = 'Give ''SIGUSR1'' or ''SIGUSR2''. Both make every worker reload the registry.';
   end if;
   perform pgkeeper.refuse_on_standby('indirect_kill');
   select c.version, c.epoch into strict state from pgkeeper.cluster_state c;
@@ -537,7 +593,7 @@ begin
       exit when current_user = pgkeeper.link_answer(link, 'set default_transaction_read_only = off; select current_user::text',
                                                     clock_timestamp() + interval '2 s');
     exception when others then
-      null; -- try the next way
+      null; -- try the next conninfo
     end;
     perform pgkeeper.link_close(link);
     link := null;
@@ -588,6 +644,22 @@ begin
     end;
   end if;
   return null;
+end
+$$;
+
+create or replace function pgkeeper.give_way() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if current_setting('synchronous_commit') <> 'local' then
+    perform set_config('synchronous_commit', 'local', true);
+  end if;
+  if current_setting('application_name') not like 'pgk %'
+     -- 0 means no timeout
+     and pgkeeper.setting_ms('idle_in_transaction_session_timeout', 2147483647) > 10000 then
+    perform set_config('idle_in_transaction_session_timeout', '10s', true);
+  end if;
 end
 $$;
 
@@ -660,23 +732,23 @@ begin
       when 'DELETE' then format('%s "%s" cannot be removed by DELETE', kind, named)
       else format('the %s cannot be removed by TRUNCATE', case kind when 'node' then 'nodes' else 'witnesses' end) end
     using errcode = 'object_not_in_prerequisite_state',
-          detail = format('The workers of this cluster go by pgkeeper.%s_info; by hand only its conninfo may be changed. To mend the table all the '
-                          'same, in this session: SET pg_keeper.edit_node_info = on.', kind),
+          detail = format('The workers rely on pgkeeper.%s_info, so only conninfo may be changed directly. To repair the table '
+                          'anyway, run in this session: SET pg_keeper.edit_node_info = on.', kind),
           hint = case
             when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
             when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
             when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
             when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
             when kind = 'witness' then
-              format('Add the server under another name, SELECT pgkeeper.add_witness(...), then remove this: SELECT pgkeeper.del_witness(%L).', named)
+              format('Add the server under another name with SELECT pgkeeper.add_witness(...), then remove this entry: SELECT pgkeeper.del_witness(%L).', named)
             when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
-              'To give up the registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down. Single nodes: SELECT pgkeeper.del_node(...), '
-              'the master after another has become master: SELECT pgkeeper.switchover().'
+              'To remove the registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down. To remove a standby: SELECT pgkeeper.del_node(...). '
+              'To remove the master, switch over first: SELECT pgkeeper.switchover().'
             when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
             when edited ~ '\m(name|seqno)\M' then
-              format('Remove it and register it anew: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
-            when edited ~ '\mis_master\M' then 'Another node becomes master by SELECT pgkeeper.switchover(...).'
-            else format('The workers set it, by synchronous_standby_names and by SELECT pgkeeper.set_priority(%L, ...).', named) end;
+              format('Remove it and register it again: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
+            when edited ~ '\mis_master\M' then 'To change the master: SELECT pgkeeper.switchover(...).'
+            else format('The workers derive it from synchronous_standby_names and from the priorities: SELECT pgkeeper.set_priority(%L, ...).', named) end;
 end
 $$;
 
@@ -692,19 +764,19 @@ begin
       using errcode = case when node_name is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
             hint = 'Give the application_name that the node has in its primary_conninfo, such as ''n2''.';
   elsif octet_length(node_name) > 63 then
-    raise exception 'node_name is % bytes long, at most 63 are possible', octet_length(node_name)
-      using errcode = 'name_too_long', hint = 'PostgreSQL cuts application_name at 63 bytes.';
+    raise exception 'node_name is % bytes long, the limit is 63', octet_length(node_name)
+      using errcode = 'name_too_long', hint = 'PostgreSQL truncates application_name to 63 bytes.';
   elsif node_name !~ '^[ -~]+$' then
-    raise exception 'node_name may hold printable ASCII characters only'
+    raise exception 'node_name may contain printable ASCII characters only'
       using errcode = 'invalid_parameter_value', hint = 'PostgreSQL replaces other characters in application_name, so the standby could not be recognised.';
   elsif node_name = '*' or lower(node_name collate "C") = 'pgkeeper_hold' then
     raise exception 'node_name "%" is reserved', node_name
-      using errcode = 'reserved_name', hint = 'It has a meaning of its own in synchronous_standby_names.';
+      using errcode = 'reserved_name', hint = 'It has a special meaning in synchronous_standby_names.';
   end if;
   select w.name into other from pgkeeper.witness_info w where lower(w.name collate "C") = lower(node_name collate "C");
   if found then
     raise exception 'witness "%" is registered already', other
-      using errcode = 'duplicate_object', hint = 'Nodes and witnesses share their names; choose another one, or remove it: pgkeeper.del_witness.';
+      using errcode = 'duplicate_object', hint = 'Names must be unique among nodes and witnesses. Choose another name, or remove the witness with pgkeeper.del_witness.';
   end if;
   select n.name into other from pgkeeper.node_info n where lower(n.name collate "C") = lower(node_name collate "C");
   if other = node_name then
@@ -758,16 +830,71 @@ begin
   if answer ? 'refused' then
     raise exception 'the server refuses the connection: %', answer ->> 'failure'
       using errcode = 'connection_failure',
-            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must accept connections from every node.';
   elsif answer ? 'failure' then
     raise exception 'the server does not answer: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
   elsif (answer ->> 'answer')::jsonb -> 'by_gss' = 'true' then
     raise exception 'the server authenticates this conninfo by GSS, which the workers do not support'
-      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, let this user in by scram-sha-256 or cert.';
+      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, use scram-sha-256 or cert for this user.';
   end if;
   return (answer ->> 'answer')::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.check_first_node(facts jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if (facts ->> 'same_server')::boolean then
+    return;
+  end if;
+  raise exception 'register the master first: the first node must be this server, but the conninfo leads to another one'
+    using errcode = 'object_not_in_prerequisite_state',
+          detail = case
+            when (facts ->> 'in_recovery')::boolean then 'That server is a standby.'
+            when facts ->> 'identifier' is distinct from (select c.system_identifier::text from pg_control_system() c)
+              then 'That server belongs to another cluster (its system identifier differs).'
+            else 'That server has the same system identifier, but is not this server.' end,
+          hint = 'Give a conninfo that leads to the server you are connected to. Register its standbys afterwards.';
+end
+$$;
+
+create or replace function pgkeeper.check_streaming(node_name text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + interval '7 s';
+  streams  bigint;
+  present  text;
+begin
+  loop
+    perform pg_stat_clear_snapshot(); -- otherwise every poll in this transaction sees the same data
+    select count(*) filter (where r.state = 'streaming'),
+           string_agg(distinct coalesce(r.state, 'state hidden from this role'), ', ')
+      into streams, present
+      from pg_stat_replication r where r.application_name = node_name;
+    exit when streams > 0 or clock_timestamp() >= deadline;
+    perform pg_sleep(0.05);
+  end loop;
+  if streams = 1 then
+    return;
+  elsif streams > 1 then
+    raise exception '% servers stream from this server as "%"', streams, node_name
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Give each standby a unique application_name in primary_conninfo.';
+  elsif not pg_has_role('pg_read_all_stats', 'usage') then
+    raise exception 'this role may not see which standbys stream from this server'
+      using errcode = 'insufficient_privilege', hint = 'Grant it pg_monitor.';
+  elsif present is not null then
+    raise exception 'node "%" is connected to this server but does not stream yet (%)', node_name, present
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Wait until pg_stat_replication shows state = streaming, then try again.';
+  end if;
+  raise exception 'no standby streams from this server as "%"', node_name
+    using errcode = 'object_not_in_prerequisite_state',
+          hint = format('On the standby: ALTER SYSTEM SET primary_conninfo = ''... application_name=%s''; SELECT pg_reload_conf(); it must stream from this server directly.', node_name);
 end
 $$;
 
@@ -791,23 +918,23 @@ begin
     perform pgkeeper.check_streaming(other);
   exception
     when insufficient_privilege then
-      return; -- Who may not see it is not kept from it.
+      return; -- a role that cannot see pg_stat_replication is not refused
     when object_not_in_prerequisite_state then
       raise exception 'node "%" does not stream, and with a third voter the master would need its vote', other
         using errcode = 'object_not_in_prerequisite_state',
               hint = format('Start it and try again. If it is lost, remove it first: SELECT pgkeeper.del_node(%L);', other);
   end;
-  deadline := clock_timestamp() + interval '15 s'; -- more than lease_ttl, 10 s unless set
-  -- Without a worker here nobody votes, and nobody is fenced. A vote that comes too early is given back within milliseconds: one look could
-  -- meet it.
+  deadline := clock_timestamp() + interval '15 s'; -- longer than the default lease_ttl of 10 s
+  -- Without a worker on this server, there is no voting and no fencing. A vote that was taken too early is
+  -- released within milliseconds, so require it in three polls in a row.
   while pgkeeper.vote_holder() = pgkeeper.own_name() loop
     answer := pgkeeper.ask(there, 'select pgkeeper.vote_holder()', 5000);
     held := case when answer ->> 'answer' = pgkeeper.own_name() then held + 1 else 0 end;
     exit when held = 3;
     if clock_timestamp() >= deadline then
-      raise exception 'this master has not got the vote of node "%", and would need it with a third voter', other
+      raise exception 'this master does not hold the vote of node "%", and would need it with a third voter', other
         using errcode = 'object_not_in_prerequisite_state',
-              detail = coalesce('It does not answer: ' || (answer ->> 'failure'), 'Its server streams and gives no vote.'),
+              detail = coalesce('It does not answer: ' || (answer ->> 'failure'), 'Its server streams, but does not vote for this master.'),
               hint = 'Run pgkeeper check, and try again when status shows two votes.';
     end if;
     perform pg_sleep(0.1);
@@ -824,7 +951,8 @@ declare
   other  record;
   theirs jsonb;
   ours   text;
-  -- Where the conninfo ended: '' = a socket. Debian gives 127.0.1.1 to the host's own name, which leads there from elsewhere too.
+  -- Server addresses that only this host can use; '' is a socket. 127.0.1.1 is not among them: Debian gives
+  -- it to the host's own name, which works from other hosts too.
   here   constant text := '^$|^127\.0\.0\.|^::1:';
 begin
   if (facts ->> 'same_server')::boolean then
@@ -842,24 +970,25 @@ begin
       using errcode = 'object_not_in_prerequisite_state',
             hint = format('Set primary_conninfo there, with application_name=%s, and see its log.', node_name);
   elsif facts #>> '{receiver,conninfo}' is null then
-    raise exception 'the user of the conninfo may not see under which name the standby streams'
+    raise exception 'the user of the conninfo may not see the application_name of the standby'
       using errcode = 'insufficient_privilege', hint = 'Grant that user pg_monitor (see deploy/grants.sql).';
   elsif pgkeeper.receiver_name(facts #>> '{receiver,conninfo}') is distinct from node_name then
     raise exception 'the server streams as "%", not as "%"', pgkeeper.receiver_name(facts #>> '{receiver,conninfo}'), node_name
       using errcode = 'object_not_in_prerequisite_state',
-            hint = format('Set application_name=%s in its primary_conninfo and reload it, or register it under the name it has.', node_name);
+            hint = format('Set application_name=%s in its primary_conninfo and reload it, or register it under its current application_name.', node_name);
   end if;
   if facts ->> 'address' !~ here then
     select n.conninfo into ours from pgkeeper.node_info n where n.is_master;
     if pgkeeper.server_facts(ours) ->> 'address' ~ here then
-      raise exception 'this master is registered with a conninfo that leads here from this host only, and the standby is on another one'
+      raise exception 'this master is registered with a conninfo that works on this host only, and the standby is on another host'
         using errcode = 'object_not_in_prerequisite_state',
-              hint = format('First give it one that every host can use: UPDATE pgkeeper.node_info SET conninfo = ''host=ADDRESS ...'' WHERE name = %L;',
+              hint = format('First give the master a conninfo that every host can use: UPDATE pgkeeper.node_info SET conninfo = ''host=ADDRESS ...'' WHERE name = %L;',
                             (select n.name from pgkeeper.node_info n where n.is_master));
     end if;
   end if;
   perform pgkeeper.check_streaming(node_name);
-  -- A server streams under one name only, so it can hide only behind a node that does not stream now: ask those.
+  -- A server streams under one name only. It can therefore only be the duplicate of a node that is not
+  -- streaming now, so query those nodes.
   for other in
     select n.name, n.conninfo from pgkeeper.node_info n
     where not n.is_master
@@ -888,8 +1017,8 @@ declare
   identity  text;
   promotion uuid := gen_random_uuid();
   logged    text := pgkeeper.hide_statement();
-  patience  timestamptz := clock_timestamp() + interval '7 s';
-  told      boolean := false;
+  deadline  timestamptz := clock_timestamp() + interval '7 s';
+  notified  boolean := false;
   done      text;
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
@@ -907,31 +1036,32 @@ begin
   first := not exists (select from pgkeeper.node_info);
   select c.system_identifier into identity from pgkeeper.cluster_state c;
   if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then
-    raise exception 'the registry in this database is that of another cluster; it came with a restored dump or a copy'
+    raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
   end if;
 
   if first and own <> node_name then
-    raise exception 'this server is called "%" by its pg_keeper.node_name, not "%"', own, node_name
+    raise exception 'register the master first: no node is registered yet, and this server is "%" (pg_keeper.node_name), not "%"', own, node_name
       using errcode = 'invalid_parameter_value',
-            hint = 'Its worker goes by that name. Register it so, or change pg_keeper.node_name first, reload, and start its worker again.';
+            hint = format('Register this server as "%s" with SELECT pgkeeper.add_node(...), then each standby.', own);
   end if;
 
-  -- Another server under the name of a voter would count for both: its commits, and its vote.
+  -- Refuse a second server under a voter's name. Its commits and its vote would count as that voter's.
   if not first and exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
                            where v ->> 'name' = node_name and v ->> 'conninfo' <> add_node.conninfo) then
     raise exception 'node "%" was removed, and its old server is still a voter', node_name
       using errcode = 'object_in_use',
-            hint = 'Try again in a moment. Where it stays so, the nodes that are left are no majority: start another one, or register this one under another name.';
+            hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
   end if;
 
   facts := pgkeeper.server_facts(conninfo);
-  -- One that was just started, or lost its stream, tries again after wal_retrieve_retry_interval: 5 s unless somebody set it.
-  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < patience loop
-    if not told then
+  -- A standby that has just started or lost its stream reconnects after wal_retrieve_retry_interval (5 s by
+  -- default).
+  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < deadline loop
+    if not notified then
       raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
-      told := true;
+      notified := true;
     end if;
     perform pg_sleep(0.2);
     facts := pgkeeper.server_facts(conninfo);
@@ -943,13 +1073,13 @@ begin
     perform pgkeeper.refuse_beside_lost_node();
   end if;
   if facts ->> 'database' <> current_database() then
-    raise exception 'the conninfo leads to another database than the one the registry lives in, which is "%"', current_database()
+    raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
       using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
   end if;
 
   perform from pgkeeper.cluster_state c for update;
   if first then
-    -- Of an earlier cluster, whose nodes were deleted: its witnesses would become voters of this one.
+    -- Delete what an earlier cluster left behind. Its witnesses would become voters of this cluster.
     delete from pgkeeper.witness_info;
     delete from pgkeeper.node_plan;
   end if;
@@ -969,6 +1099,40 @@ begin
     from pgkeeper.cluster_state c;
   perform pgkeeper.show_statement(logged);
   return true;
+end
+$$;
+
+create or replace function pgkeeper.check_witness(facts jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other text;
+begin
+  if facts ->> 'identifier' = (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the conninfo leads to a member of this cluster, which is already a voter'
+      using errcode = 'duplicate_object', hint = 'Use a server outside this cluster. To register a standby of this cluster, use pgkeeper.add_node.';
+  elsif (facts ->> 'in_recovery')::boolean then
+    raise exception 'the server is a standby, and a witness must accept writes to store the cluster state'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Use a server that is not a standby.';
+  elsif (facts ->> 'version')::integer < 140000 then
+    raise exception 'the server is older than PostgreSQL 14 and lacks idle_session_timeout, which a witness needs'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Use a server with PostgreSQL 14 or newer.';
+  elsif not (facts ->> 'sees_birth')::boolean then
+    raise exception 'the user of the conninfo may not see when the server was started'
+      using errcode = 'insufficient_privilege', hint = 'On the witness: GRANT pg_monitor TO that user.';
+  elsif not (facts ->> 'may_keep')::boolean then
+    raise exception 'the user of the conninfo may not store the cluster state in database "%" of the witness', facts ->> 'database'
+      using errcode = 'insufficient_privilege',
+            hint = 'On the witness: GRANT CREATE ON DATABASE ... TO that user, so that it can create the schema pgkeeper_witness. '
+                   'If that schema already exists, connect as the user that owns it.';
+  end if;
+  select w.name into other from pgkeeper.witness_info w
+    where w.system_identifier = facts ->> 'identifier' and w.timeline = (facts ->> 'timeline')::integer and w.address = facts ->> 'address';
+  if found then
+    raise exception 'the server is registered already, as witness "%"', other
+      using errcode = 'duplicate_object', hint = format('One server has one vote. To add it under another name, remove it first: SELECT pgkeeper.del_witness(%L);', other);
+  end if;
 end
 $$;
 
@@ -996,7 +1160,7 @@ begin
   perform pgkeeper.check_node_name(name);
   perform pgkeeper.check_conninfo(name, conninfo);
   if (select count(*) < 2 from pgkeeper.node_info) then
-    raise exception 'a witness needs two nodes to decide between, and there % registered',
+    raise exception 'a witness needs two registered nodes, and there %',
         (select case count(*) when 0 then 'is none' else 'is one' end from pgkeeper.node_info)
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Register the standby first: SELECT pgkeeper.add_node(...). With one node and a witness, the loss of the witness would stop the node.';
@@ -1042,7 +1206,7 @@ begin
   perform from pgkeeper.cluster_state c for update;
   delete from pgkeeper.witness_info w where w.name = del_witness.name;
   insert into pgkeeper.events (epoch, node, code, sentence, details)
-    select c.epoch, del_witness.name, 'witness-removed', format('%s is no witness any more', del_witness.name),
+    select c.epoch, del_witness.name, 'witness-removed', format('%s is no longer a witness', del_witness.name),
            jsonb_build_object('version', c.version)
     from pgkeeper.cluster_state c;
   return true;
@@ -1068,7 +1232,8 @@ begin
       using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';
   end if;
   lock table pgkeeper.node_info in share update exclusive mode;
-  -- Before any row is locked: the commit of a transaction that has locked one waits for standbys, which may be gone for long.
+  -- Check this before locking a row. After a row lock the commit waits for standbys, which may be down for
+  -- long.
   if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
     return false;
   end if;
@@ -1078,11 +1243,11 @@ begin
     for update;
   if not found then
     return false;
-  -- Whom the workers keep counts as well: is_master may be wrong, by a hand that was let through.
+  -- Check cluster_state too, because a forced manual edit may have left is_master wrong.
   elsif node.is_master or node.name = (select c.master from pgkeeper.cluster_state c) then
     raise exception 'node "%" is the master and cannot be removed', node.name
       using errcode = 'object_not_in_prerequisite_state',
-            hint = 'Make another node master first; to give up the registry altogether: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
+            hint = 'Make another node master first; to remove the whole registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
   end if;
   delete from pgkeeper.node_info n where n.seqno = node.seqno;
   delete from pgkeeper.node_state s where s.name = node.name;
@@ -1093,6 +1258,32 @@ begin
            jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
     from pgkeeper.cluster_state c;
   return true;
+end
+$$;
+
+create or replace function pgkeeper.failover_here(accept_data_loss boolean default false) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if not pg_is_in_recovery() then
+    raise exception 'this server is not a standby: it accepts writes'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Run this on the standby that is to take over, and only when there is no master.';
+  elsif accept_data_loss is null then
+    raise exception 'accept_data_loss must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  -- A role that may not read cluster_plan cannot end a pause either, so it needs no warning.
+  if accept_data_loss and has_table_privilege('pgkeeper.cluster_plan', 'select') then
+    if (select p.pause <> 'off' from pgkeeper.cluster_plan p) then
+      raise warning 'the cluster is paused, so the master was not fenced: if it is only unreachable, it still accepts writes, and they would be lost'
+        using hint = 'Make sure that it is down before you end the pause with pgkeeper.resume(). If you have already ended the pause and are not sure, end this session now.';
+    end if;
+  end if;
+  perform pg_advisory_unlock(1885825894, l.objid::integer) from pg_locks l
+    where l.pid = pg_backend_pid() and l.locktype = 'advisory' and l.objsubid = 2 and l.classid = 1885825894;
+  perform pg_advisory_lock(1885825894, case when accept_data_loss then 2 else 1 end);
+  raise notice 'the worker of this server is asked to take over once no master answers; keep this session open until pg_is_in_recovery() is false'
+    using hint = 'Nothing happens while a master answers; in that case use pgkeeper.switchover on the master. pgkeeper events and the log of the worker show the progress. To cancel the request, end this session.';
 end
 $$;
 
@@ -1139,7 +1330,7 @@ begin
   end if;
   if target is not null and pgkeeper.check_planned_node('switchover', target) then
     raise exception 'switchover: "%" is the master already', target
-      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or nobody: then the best one is taken.';
+      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or omit the target to use the best one.';
   end if;
   select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
   if state.master is null then
@@ -1152,18 +1343,47 @@ begin
   select r.id, r.kind, r.state into other from pgkeeper.requests r where r.state in ('asked', 'running', 'handing-over');
   if found then
     raise exception 'switchover: another % is under way (request %, %)', other.kind, other.id, other.state
-      using errcode = 'object_not_in_prerequisite_state', hint = 'One at a time; pgkeeper.requests shows what becomes of it.';
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Wait until that request has ended; pgkeeper.requests shows what becomes of it.';
   end if;
   if target is null and (select c.pause <> 'off' from pgkeeper.cluster_plan c) then
-    raise exception 'switchover: the cluster is paused, so no target is chosen by itself'
+    raise exception 'switchover: the cluster is paused, so no target is chosen automatically'
       using errcode = 'object_not_in_prerequisite_state', hint = 'Name the target, or SELECT pgkeeper.resume() first.';
   end if;
   if not pgkeeper.worker_beside(state.master) then
-    raise exception 'switchover: no worker is seen beside the master "%"', state.master
-      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it is the one who hands over.';
+    raise exception 'switchover: the worker of the master "%" is not connected', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it carries out the switchover.';
   end if;
   insert into pgkeeper.requests (kind, target, epoch) values ('switchover', switchover.target, state.epoch) returning id into asked;
   return asked;
+end
+$$;
+
+create or replace function pgkeeper.failover(target text, accept_data_loss boolean default false) returns bigint
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  master text;
+begin
+  perform pgkeeper.check_planned_node('failover', target);
+  if pg_is_in_recovery() then
+    raise exception 'failover: this server is a standby, so it cannot store the request'
+      using errcode = 'read_only_sql_transaction',
+            hint = format('If automatic failover is blocked, run on any host: pgkeeper failover %s. Or call the function '
+                          'failover_here on that standby, and keep the session open. If the master is running, '
+                          'use pgkeeper.switchover on the master.', quote_ident(target));
+  end if;
+  if accept_data_loss is null then
+    raise exception 'failover: accept_data_loss must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  select n.name into master from pgkeeper.node_info n where n.is_master;
+  if target = master then
+    raise exception 'failover: "%" is the master already, and takes writes', target
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  raise notice 'the master "%" takes writes, so this is a switchover: nothing is lost', master;
+  return pgkeeper.switchover(target);
 end
 $$;
 
@@ -1181,7 +1401,7 @@ begin
   if done is not null then
     return done::boolean;
   end if;
-  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
   select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
   if state.master is null then
     raise exception 'pause: no node is registered, so there is nothing to pause'
@@ -1193,7 +1413,7 @@ begin
   end if;
   update pgkeeper.cluster_plan c set pause = 'on';
   insert into pgkeeper.events (epoch, node, code, sentence)
-    values (state.epoch, state.master, 'paused', 'the cluster was paused: nobody is promoted or fenced by itself');
+    values (state.epoch, state.master, 'paused', 'the cluster was paused: no node is promoted or fenced automatically');
   return true;
 end
 $$;
@@ -1221,7 +1441,7 @@ begin
     if done is not null then
       return done::boolean;
     end if;
-    perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+    perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
     perform from pgkeeper.cluster_state c for update;
     update pgkeeper.cluster_plan c set pause = 'ending' where c.pause = 'on';
     return true;
@@ -1231,7 +1451,7 @@ begin
   if pgkeeper.indirect_polling(state.conninfo) then
     perform pgkeeper.refuse_on_standby('resume');
   elsif state.sync_needed = 0 and not master_is_down then
-    raise exception 'resume: the master "%" does not answer, and as synchronous replication is not in force it may still acknowledge commits',
+    raise exception 'resume: the master "%" does not answer, and may still acknowledge commits, because synchronous replication is not in force',
         state.master
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'A paused master is not fenced when it is cut off. Make sure that it is down, then: SELECT pgkeeper.resume(master_is_down => true).';
@@ -1239,10 +1459,10 @@ begin
   select p.maintenance, coalesce(p.priority, round((pgkeeper.setting_quantity('pg_keeper.priority')).amount), 1) = 0 as is_last into plan
     from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name where n.name = pgkeeper.own_name();
   if plan.maintenance or plan.is_last then
-    raise exception 'resume: "%" %, so it cannot take the place of the master', pgkeeper.own_name(),
+    raise exception 'resume: "%" %, so it cannot replace the master', pgkeeper.own_name(),
         case when plan.maintenance then 'is in maintenance' else 'has priority 0' end
       using errcode = 'object_not_in_prerequisite_state',
-            hint = 'The pause ends for the node on which this is run. Run it on the best standby: pgkeeper explain names it.';
+            hint = 'This ends the pause only for the node on which you run it. Run it on the best standby: pgkeeper explain names it.';
   end if;
   perform pg_advisory_lock_shared(1885825904, (state.version % 2147483647)::int);
   return true;
@@ -1268,7 +1488,7 @@ begin
     raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end
       using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
   end if;
-  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
   select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
   if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
     return false;
@@ -1282,14 +1502,14 @@ begin
             hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
                                      where p.maintenance and not n.is_master and n.name <> node)
                         then 'End the maintenance of another node first. ' else '' end
-                   || format('To go on though nobody could replace the master meanwhile: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
   end if;
   insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
     on conflict (name) do update set maintenance = excluded.maintenance;
   insert into pgkeeper.events (epoch, node, code, sentence)
     values (epoch, node, case when "on" then 'maintenance-begun' else 'maintenance-ended' end,
-            case when "on" then format('%s is in maintenance: no candidate, its server is left as it is', node)
-                 else format('maintenance of %s is over', node) end);
+            case when "on" then format('%s is in maintenance: it will not be promoted, and its worker leaves its server alone', node)
+                 else format('maintenance of %s has ended', node) end);
   return true;
 end
 $$;
@@ -1310,9 +1530,9 @@ begin
   perform pgkeeper.check_planned_node('set_priority', node);
   if priority not between 0 and 1000000 then
     raise exception 'set_priority: % is out of range', priority
-      using errcode = 'invalid_parameter_value', hint = 'Give 0 (never master) to 1000000, the higher is preferred; NULL: the setting of that server counts.';
+      using errcode = 'invalid_parameter_value', hint = 'Give 0 (never promoted) to 1000000; a higher priority is preferred; NULL: the setting of that server counts (pg_keeper.priority).';
   end if;
-  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
   select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
   if (select p.priority from pgkeeper.node_plan p where p.name = node) is not distinct from set_priority.priority then
     return false;
@@ -1321,13 +1541,65 @@ begin
     on conflict (name) do update set priority = excluded.priority;
   insert into pgkeeper.events (epoch, node, code, sentence)
     values (epoch, node, 'priority-set',
-            case when priority is null then format('the setting of %s is its priority again', node)
+            case when priority is null then format('priority of %s was reset to its pg_keeper.priority', node)
                  else format('priority of %s is %s', node, priority) end);
   if priority = 0 and not pgkeeper.candidate_beside(null) then
-    raise warning 'nobody could replace the master now'
-      using hint = format('To let "%s" do it: SELECT pgkeeper.set_priority(%L, NULL).', node, node);
+    raise warning 'no node could replace the master now'
+      using hint = format('To make "%s" a candidate again: SELECT pgkeeper.set_priority(%L, NULL).', node, node);
   end if;
   return true;
+end
+$$;
+
+create or replace function pgkeeper.cluster_state_forward() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if new.epoch < old.epoch or new.version < old.version then
+    raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
+        new.epoch, new.version, old.epoch, old.version
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
+      using errcode = 'object_not_in_prerequisite_state',
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If the error persists, find the master with pgkeeper status. If this server has left its cluster permanently, '
+                   'run in this session: SET pg_keeper.edit_promoted = on.';
+  end if;
+  if new.version = old.version and new is distinct from old then
+    new.version := pgkeeper.next_version(old.version);
+  elsif new.version > old.version then
+    -- The writer has raised the version. Record that, so that this transaction does not raise it again.
+    perform pgkeeper.next_version(old.version);
+  end if;
+  new.changed_at := clock_timestamp();
+  perform pgkeeper.give_way();
+  return new;
+end
+$$;
+
+create or replace function pgkeeper.cluster_state_notify() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if current_setting('synchronous_standby_names') = 'pgkeeper_hold' then
+    -- Under a commit hold every commit waits. Skipping the check below also speeds up a failover.
+    return null;
+  end if;
+  if exists (select from pg_locks l join pg_stat_activity a on a.pid = l.pid
+             where l.locktype = 'object' and l.database = 0 and l.classid = 'pg_database'::regclass and l.objid = 0
+               and l.granted and a.wait_event = 'SyncRep') then
+    return null;
+  end if;
+  perform pg_notify('pgkeeper', format('{"version":%s,"epoch":%s}', new.version, new.epoch));
+  return null;
 end
 $$;
 
@@ -1338,7 +1610,7 @@ as $$
 begin
   if tg_table_name in ('node_info', 'witness_info') then
     perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
-    -- Only a changed conninfo is judged: rows that an earlier release has stored must stay usable and restorable.
+    -- Check only a changed conninfo: rows stored by an earlier release must stay usable and restorable.
     if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
       perform pgkeeper.check_conninfo(new.name, new.conninfo);
     end if;
@@ -1389,10 +1661,160 @@ create or replace view pgkeeper.status as
   from pgkeeper.witness_info w) s
   order by s.seqno;
 
-comment on table pgkeeper.node_info is
-  'The nodes of the cluster. Change it through pgkeeper.add_node and pgkeeper.del_node; of a row only conninfo may be updated, by the owner; its keywords are checked, but not where it leads.';
+create or replace view pgkeeper.repl_status as
+  select n.name,
+         case when here.standby then coalesce(receiver.status, 'disconnected')
+              when n.name = here.name then 'master'
+              else coalesce(sender.state, 'disconnected') end as state,
+         -- greatest() ignores NULL, so test for unknown values first.
+         case when here.standby and receiver.latest_end_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(receiver.latest_end_lsn, here.received), 0)::bigint
+              when here.standby then null
+              when n.name = here.name then 0
+              when sender.flush_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.received, sender.flush_lsn), 0)::bigint end as replication_lag,
+         case when here.standby then pg_catalog.pg_wal_lsn_diff(here.received, here.replayed)::bigint
+              when n.name = here.name then 0
+              when sender.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(sender.flush_lsn, sender.replay_lsn), 0)::bigint end as apply_lag,
+         case when here.standby and receiver.status = 'streaming' and here.replayed >= here.received then interval '0'
+              when here.standby then here.replayed_ago
+              when n.name = here.name or sender.replay_lsn >= here.received then interval '0'
+              else sender.replay_lag end as time_lag
+  from pgkeeper.node_info n
+  cross join (
+    select pgkeeper.own_name() as name,
+           r.standby,
+           case when r.standby
+                then greatest(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn())
+                else pg_catalog.pg_current_wal_lsn() end as received,
+           case when r.standby then pg_catalog.pg_last_wal_replay_lsn() end as replayed,
+           pg_catalog.clock_timestamp() - pg_catalog.pg_last_xact_replay_timestamp() as replayed_ago
+    from (select pg_catalog.pg_is_in_recovery() as standby offset 0) r offset 0) here
+  left join pg_catalog.pg_stat_wal_receiver receiver on here.standby
+  left join lateral (
+    select r.state, r.flush_lsn, r.replay_lsn, r.replay_lag
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not here.standby
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) sender on true
+  where not here.standby or n.name = here.name
+  order by n.seqno;
 
-comment on function pgkeeper.setting_quantity(text) is 'The number and the unit that a setting holds.';
+comment on table pgkeeper.node_info is
+  'The nodes of the cluster. Change it with pgkeeper.add_node and pgkeeper.del_node. The owner may update conninfo directly; its keywords are then checked, but no connection is tried.';
+
+comment on column pgkeeper.node_info.seqno is
+  'Order of registration. It breaks ties, and is never reused after del_node.';
+
+comment on column pgkeeper.node_info.conninfo is
+  'libpq connection string by which the workers reach the node. It may contain a password.';
+
+comment on column pgkeeper.node_info.is_master is 'The master of the current epoch; at most one row.';
+
+comment on sequence pgkeeper.node_info_seqno_seq is 'Generates node_info.seqno.';
+
+comment on column pgkeeper.witness_info.seqno is
+  'Order of registration, from the same sequence as node_info.seqno.';
+
+comment on column pgkeeper.witness_info.name is 'Name of the witness; unique among nodes and witnesses.';
+
+comment on column pgkeeper.witness_info.conninfo is
+  'libpq connection string by which the workers reach the witness. It may contain a password.';
+
+comment on column pgkeeper.witness_info.database is
+  'Database that holds its vote and its copy of the cluster state.';
+
+comment on column pgkeeper.witness_info.token is
+  'New with each add_witness, so that state stored there earlier is never read again.';
+
+comment on column pgkeeper.witness_info.system_identifier is
+  'System identifier at registration. If it changes, the vote does not count.';
+
+comment on column pgkeeper.witness_info.timeline is
+  'Timeline at registration. If it changes, the vote does not count.';
+
+comment on column pgkeeper.witness_info.address is
+  'Address and port as the witness itself reports them; empty for a local socket. If they change, the vote does not count.';
+
+comment on table pgkeeper.cluster_state is
+  'One row: the master, the voters and the synchronous set. Written by triggers and by the master''s worker.';
+
+comment on column pgkeeper.cluster_state.epoch is
+  'Rises with every election of a master. It can skip values.';
+
+comment on column pgkeeper.cluster_state.version is
+  'Rises by one with every transaction that changes the registry.';
+
+comment on column pgkeeper.cluster_state.promotion_id is
+  'New with every promotion. Distinguishes two promotions from the same WAL position.';
+
+comment on column pgkeeper.cluster_state.promotions is
+  'The promotion that started each timeline, oldest first: [{"timeline","id"}].';
+
+comment on column pgkeeper.cluster_state.sync_wish is
+  'The configured synchronous_standby_names, as read by the master''s worker.';
+
+comment on column pgkeeper.cluster_state.sync_members is
+  'The synchronous set: every acknowledged commit is on at least sync_needed of these nodes.';
+
+comment on column pgkeeper.cluster_state.sync_needed is
+  'How many of sync_members have each acknowledged commit; 0 while synchronous replication is degraded or off.';
+
+comment on column pgkeeper.cluster_state.sync_wished is
+  'The configured number of synchronous standbys; 0 if synchronous replication is off.';
+
+comment on column pgkeeper.cluster_state.voters is
+  'The current voters: [{"name","kind","conninfo","database","seqno"}]. The master''s worker changes them one at a time.';
+
+comment on column pgkeeper.cluster_state.nodes is
+  'The registered nodes and witnesses, in the format of voters. Maintained by a trigger.';
+
+comment on column pgkeeper.cluster_state.changed_at is
+  'Time of the last change, by the clock of the master that made it.';
+
+comment on column pgkeeper.events.id is 'Insertion order.';
+
+comment on column pgkeeper.events.at is 'Time of the event, by the clock of the node that reported it.';
+
+comment on column pgkeeper.events.sentence is 'Description of the event.';
+
+comment on column pgkeeper.events.details is 'The values behind the description.';
+
+comment on sequence pgkeeper.events_id_seq is 'Generates events.id.';
+
+comment on table pgkeeper.requests is 'The requests made by pgkeeper.switchover, and their outcome.';
+
+comment on column pgkeeper.requests.id is
+  'The id that the requesting function returns, in order of creation.';
+
+comment on column pgkeeper.requests.target is 'The node to promote; NULL until the worker has chosen one.';
+
+comment on column pgkeeper.requests.options is 'Additional options.';
+
+comment on column pgkeeper.requests.reason is 'Why the request is in that state.';
+
+comment on column pgkeeper.requests.epoch is
+  'Epoch in which the request was made, or in which the worker accepted it.';
+
+comment on column pgkeeper.requests.asked_at is 'When the request was made.';
+
+comment on sequence pgkeeper.requests_id_seq is 'Generates requests.id.';
+
+comment on column pgkeeper.node_plan.maintenance is
+  'If true, the node is not promoted, and its worker neither starts nor rejoins its server.';
+
+comment on column pgkeeper.node_plan.priority is 'Overrides pg_keeper.priority of that server, unless NULL.';
+
+comment on column pgkeeper.cluster_plan.pause is
+  'off; on: no node is promoted or fenced automatically; ending: resume was requested, and the master''s worker will end the pause.';
+
+comment on function pgkeeper.setting_quantity(text) is 'The number and the unit of a setting.';
+
+comment on function pgkeeper.setting_ms(text, integer) is 'The value of a duration setting, in milliseconds.';
+
+comment on function pgkeeper.show_statement(text) is
+  'Undoes hide_statement. Pass the value that it returned.';
 
 comment on function pgkeeper.uri_decoded(text) is 'One part of a connection URI, decoded; NULL if it is invalid.';
 
@@ -1402,14 +1824,109 @@ comment on function pgkeeper.conninfo_problem(text) is 'Why a worker cannot use 
 
 comment on function pgkeeper.check_conninfo(text, text) is 'Refuses a conninfo that a worker cannot use.';
 
+comment on function pgkeeper.conninfo_default(text, text, text) is
+  'The conninfo with a default value for one keyword.';
+
+comment on function pgkeeper.conninfo_override(text, text, text) is
+  'The conninfo with the value of one keyword overridden.';
+
+comment on function pgkeeper.dblink_schema() is 'Quoted name of the schema in which dblink is installed.';
+
 comment on function pgkeeper.link_copy_logging(text, timestamptz) is
   'Gives a second session of this server the statement logging of this session.';
+
+comment on function pgkeeper.ask_directly(text, text, integer) is 'Queries another server from this session.';
+
+comment on function pgkeeper.loopback_conninfos(text) is
+  'Connection strings for a loopback connection to this server.';
+
+comment on function pgkeeper.ask_through_loopback(text, text, integer) is
+  'Queries another server through a second session on this server.';
+
+comment on function pgkeeper.ask(text, text, integer) is 'Queries another server, with a timeout.';
+
+comment on function pgkeeper.indirect_kill(text) is
+  'Makes all workers reload the registry. Kept for old scripts.';
 
 comment on function pgkeeper.repeat_in_own_session(text) is
   'Runs a sole call of a pgkeeper function in a READ COMMITTED, READ WRITE session; NULL if that is not possible.';
 
 comment on function pgkeeper.begin_change(text, text) is
-  'Prepares a change of the registry; a result other than NULL is that of a second session, which has made the change.';
+  'Prepares a change of the registry. A non-NULL result means that a second session has already made the change.';
+
+comment on function pgkeeper.registry_json() is
+  'node_info and witness_info in the format of cluster_state.voters, with maintenance, priority, pause and the open request.';
+
+comment on function pgkeeper.give_way() is
+  'For transactions that lock cluster_state: the commit waits for no standby, and an idle transaction is terminated after 10 s.';
+
+comment on function pgkeeper.sync_wish() is 'The configured synchronous_standby_names.';
+
+comment on function pgkeeper.refresh_flags() is
+  'Sets is_sync and is_nextmaster of all nodes from the configured synchronous_standby_names.';
+
+comment on function pgkeeper.refuse_edit_by_hand(text, text, jsonb, jsonb) is
+  'Refuses manual changes of node_info and witness_info, except to conninfo.';
+
+comment on function pgkeeper.server_facts(text) is
+  'The facts about a server that add_node and add_witness check.';
+
+comment on function pgkeeper.refuse_beside_lost_node() is
+  'Refuses a third voter while the only standby is down or does not vote for the master.';
+
+comment on function pgkeeper.check_standby_node(text, text, jsonb) is
+  'Refuses a node that is not a streaming standby of this server.';
+
+comment on function pgkeeper.add_node(text, text) is
+  'Registers a node. The first node must be this server, the master. Each later node must be a standby that streams from it under that name.';
+
+comment on function pgkeeper.add_witness(text, text) is
+  'Registers a witness: any PostgreSQL server outside this cluster. It votes and stores a copy of the cluster state.';
+
+comment on function pgkeeper.remove_node(text, integer) is
+  'Removes a node from the registry. Internal: use del_node.';
+
+comment on function pgkeeper.own_name() is 'Node name of this server, for display.';
+
+comment on function pgkeeper.failover_here(boolean) is
+  'Requests a failover to this standby while there is no master. The request lasts as long as the session.';
+
+comment on function pgkeeper.check_planned_node(text, text) is
+  'Refuses a name that is not a registered node. Returns true if the node is the master.';
+
+comment on function pgkeeper.switchover(text) is
+  'Requests a switchover to the named node, or to the best standby. Returns the id of the request; see pgkeeper.requests.';
+
+comment on function pgkeeper.failover(text, boolean) is
+  'On a running master, requests a switchover to that node. Returns the id of the request; see pgkeeper.requests.';
+
+comment on function pgkeeper.pause() is
+  'Pauses the cluster: no node is promoted or fenced automatically. Returns false if it was already paused.';
+
+comment on function pgkeeper.resume(boolean) is
+  'Ends a pause. Returns false if there is none. On a standby whose master is down, the request lasts as long as the session.';
+
+comment on function pgkeeper.candidate_beside(text) is
+  'True if priority and maintenance allow the promotion of a standby other than this node.';
+
+comment on function pgkeeper.set_maintenance(text, boolean, boolean) is
+  'Begins or ends the maintenance of a node: it is not promoted, and its worker leaves its server alone. Returns false if nothing changed.';
+
+comment on function pgkeeper.set_priority(text, integer) is
+  'Sets the priority of a node. 0: never promoted. NULL: use pg_keeper.priority of its server.';
+
+comment on function pgkeeper.cluster_state_forward() is
+  'Keeps epoch and version of cluster_state from decreasing, and raises the version.';
+
+comment on function pgkeeper.cluster_state_notify() is 'Notifies every worker of a change of the registry.';
+
+comment on trigger keep on pgkeeper.cluster_state is 'Refuses DELETE and TRUNCATE.';
+
+comment on view pgkeeper.status is
+  'The cluster as this server sees it, one row per node and witness. Contacts no other server.';
+
+comment on view pgkeeper.repl_status is
+  'The lag of each standby: bytes not flushed, bytes not replayed, and time.';
 
 revoke all on function pgkeeper.setting_quantity(text) from public;
 
@@ -1721,6 +2238,58 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.ask(conninfo text, query text, timeout_ms integer) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  bound_ms bigint := (select s.setting::bigint from pg_settings s where s.name = 'statement_timeout');
+  answer   jsonb;
+begin
+  -- dblink keeps connect_timeout itself, or the caller has set a bound that is near enough.
+  if current_setting('server_version_num')::integer < 160000 or bound_ms between 1 and timeout_ms + 2000 then
+    return pgkeeper.ask_directly(conninfo, query, timeout_ms);
+  end if;
+  answer := pgkeeper.ask_through_loopback(conninfo, query, timeout_ms);
+  if answer is not null then
+    return answer;
+  elsif bound_ms > 0 then
+    return pgkeeper.ask_directly(conninfo, query, timeout_ms);
+  end if;
+  raise exception 'cannot ask another server within a bound: this server does not let a second session of its own in'
+    using errcode = 'object_not_in_prerequisite_state',
+          hint = format('%sOr run SET statement_timeout = %L in this session and try again.',
+                        case when (select r.rolsuper from pg_roles r where r.rolname = current_user)
+                             then 'Let the superuser in by local socket or from its own address in pg_hba.conf. '
+                             else 'A role that is not superuser needs a password in the conninfo, or the right to connect without one '
+                                  '(deploy/grants.sql). ' end, timeout_ms || 'ms');
+end
+$$;
+
+create or replace function pgkeeper.indirect_polling(conninfo text, timeout_ms integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  bounded text := conninfo;
+  logged  text := pgkeeper.hide_statement();
+  answers boolean := false;
+begin
+  if timeout_ms is null or timeout_ms < 1 then
+    raise exception 'timeout_ms must be at least 1' using errcode = 'invalid_parameter_value';
+  end if;
+  if coalesce(btrim(conninfo), '') <> '' then
+    if conninfo like '%connect_timeout%' then
+      -- The string's own connect_timeout may be longer than we may take.
+      bounded := coalesce(pgkeeper.conninfo_override(conninfo, 'connect_timeout', ceil(timeout_ms / 1000.0)::text), conninfo);
+    end if;
+    answers := coalesce(pgkeeper.ask(bounded, 'select 1::text', timeout_ms) ->> 'answer' = '1', false);
+  end if;
+  perform pgkeeper.show_statement(logged);
+  return answers;
+end
+$$;
+
 create or replace function pgkeeper.indirect_kill(signal text) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -1736,6 +2305,21 @@ begin
   select c.version, c.epoch into strict state from pgkeeper.cluster_state c;
   perform pg_notify('pgkeeper', format('{"version":%s,"epoch":%s}', state.version, state.epoch));
   return true;
+end
+$$;
+
+create or replace function pgkeeper.give_way() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if current_setting('synchronous_commit') <> 'local' then
+    perform set_config('synchronous_commit', 'local', true);
+  end if;
+  if current_setting('application_name') not like 'pgk %'
+     and pgkeeper.setting_ms('idle_in_transaction_session_timeout', 2147483647) > 10000 then -- 0 = for ever
+    perform set_config('idle_in_transaction_session_timeout', '10s', true);
+  end if;
 end
 $$;
 
@@ -1908,6 +2492,61 @@ begin
             hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
   end if;
   return (answer ->> 'answer')::jsonb;
+end
+$$;
+
+create or replace function pgkeeper.check_first_node(facts jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if (facts ->> 'same_server')::boolean then
+    return;
+  end if;
+  raise exception 'the first node is the master and must be this server, but the conninfo leads to another one'
+    using errcode = 'object_not_in_prerequisite_state',
+          detail = case
+            when (facts ->> 'in_recovery')::boolean then 'The server it leads to is a standby.'
+            when facts ->> 'identifier' is distinct from (select c.system_identifier::text from pg_control_system() c)
+              then 'The server it leads to belongs to another cluster (another system identifier).'
+            else 'The server it leads to is another one with the same system identifier.' end,
+          hint = 'Register the master first, with a conninfo that leads to the server you are connected to; then its standbys.';
+end
+$$;
+
+create or replace function pgkeeper.check_streaming(node_name text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + interval '7 s';
+  streams  bigint;
+  present  text;
+begin
+  loop
+    perform pg_stat_clear_snapshot(); -- else every look in this transaction shows the same
+    select count(*) filter (where r.state = 'streaming'),
+           string_agg(distinct coalesce(r.state, 'state hidden from this role'), ', ')
+      into streams, present
+      from pg_stat_replication r where r.application_name = node_name;
+    exit when streams > 0 or clock_timestamp() >= deadline;
+    perform pg_sleep(0.05);
+  end loop;
+  if streams = 1 then
+    return;
+  elsif streams > 1 then
+    raise exception '% servers stream from this server as "%"', streams, node_name
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Give each standby an application_name of its own in primary_conninfo.';
+  elsif not pg_has_role('pg_read_all_stats', 'usage') then
+    raise exception 'this role may not see who streams from this server'
+      using errcode = 'insufficient_privilege', hint = 'Grant it pg_monitor.';
+  elsif present is not null then
+    raise exception 'node "%" is connected to this server but does not stream yet (%)', node_name, present
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Wait until pg_stat_replication shows state = streaming, then try again.';
+  end if;
+  raise exception 'no standby streams from this server as "%"', node_name
+    using errcode = 'object_not_in_prerequisite_state',
+          hint = format('On the standby: ALTER SYSTEM SET primary_conninfo = ''... application_name=%s''; SELECT pg_reload_conf(); it must stream from this server directly.', node_name);
 end
 $$;
 
@@ -2109,6 +2748,40 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.check_witness(facts jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other text;
+begin
+  if facts ->> 'identifier' = (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the conninfo leads to a member of this cluster, which has a vote of its own'
+      using errcode = 'duplicate_object', hint = 'Take a server of another cluster; a standby of this one is added with pgkeeper.add_node.';
+  elsif (facts ->> 'in_recovery')::boolean then
+    raise exception 'the server is a standby and takes no writes, so it cannot keep the witness''s row'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Take a server that is nobody''s standby.';
+  elsif (facts ->> 'version')::integer < 140000 then
+    raise exception 'the server is older than PostgreSQL 14 and cannot end silent sessions by itself (idle_session_timeout)'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Take a server of PostgreSQL 14 or newer.';
+  elsif not (facts ->> 'sees_birth')::boolean then
+    raise exception 'the user of the conninfo may not see since when the server runs'
+      using errcode = 'insufficient_privilege', hint = 'On the witness: GRANT pg_monitor TO that user.';
+  elsif not (facts ->> 'may_keep')::boolean then
+    raise exception 'the user of the conninfo may not keep a row in database "%" of the witness', facts ->> 'database'
+      using errcode = 'insufficient_privilege',
+            hint = 'On the witness: GRANT CREATE ON DATABASE ... TO that user, who then makes the schema pgkeeper_witness. '
+                   'If that schema is there already, connect as the user that owns it.';
+  end if;
+  select w.name into other from pgkeeper.witness_info w
+    where w.system_identifier = facts ->> 'identifier' and w.timeline = (facts ->> 'timeline')::integer and w.address = facts ->> 'address';
+  if found then
+    raise exception 'the server is registered already, as witness "%"', other
+      using errcode = 'duplicate_object', hint = format('One server has one vote. To add it under another name: SELECT pgkeeper.del_witness(%L); first.', other);
+  end if;
+end
+$$;
+
 create or replace function pgkeeper.add_witness(name text, conninfo text) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -2219,6 +2892,32 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.failover_here(accept_data_loss boolean default false) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if not pg_is_in_recovery() then
+    raise exception 'this server is no standby: it takes writes'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Run this on the standby that is to take over, and only when nobody is master.';
+  elsif accept_data_loss is null then
+    raise exception 'accept_data_loss must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Say true or false.';
+  end if;
+  -- Who may not read the plan cannot end a pause either.
+  if accept_data_loss and has_table_privilege('pgkeeper.cluster_plan', 'select') then
+    if (select p.pause <> 'off' from pgkeeper.cluster_plan p) then
+      raise warning 'the cluster is paused, so nobody has fenced the master: if it is only cut off it goes on taking writes, which would be lost'
+        using hint = 'Make sure that it is down before you end the pause with pgkeeper.resume(). If you have ended it and are not sure, end this session now.';
+    end if;
+  end if;
+  perform pg_advisory_unlock(1885825894, l.objid::integer) from pg_locks l
+    where l.pid = pg_backend_pid() and l.locktype = 'advisory' and l.objsubid = 2 and l.classid = 1885825894;
+  perform pg_advisory_lock(1885825894, case when accept_data_loss then 2 else 1 end);
+  raise notice 'the worker of this server is asked to take over once no master answers; keep this session open until pg_is_in_recovery() is false'
+    using hint = 'As long as a master answers, nothing happens: to make this server master then, ask on the master for pgkeeper.switchover. pgkeeper events and the log of the worker say what it does. To take it back, end this session.';
+end
+$$;
+
 create or replace function pgkeeper.vote_holder() returns text
 language sql volatile
 set search_path = pg_catalog, pg_temp
@@ -2280,6 +2979,35 @@ begin
   end if;
   insert into pgkeeper.requests (kind, target, epoch) values ('switchover', switchover.target, state.epoch) returning id into asked;
   return asked;
+end
+$$;
+
+create or replace function pgkeeper.failover(target text, accept_data_loss boolean default false) returns bigint
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  master text;
+begin
+  perform pgkeeper.check_planned_node('failover', target);
+  if pg_is_in_recovery() then
+    raise exception 'failover: this server is a standby, where no request can be written'
+      using errcode = 'read_only_sql_transaction',
+            hint = format('Where nobody is master and nobody will be, on any host: pgkeeper failover %s. Or in psql on that standby: the '
+                          'function failover_here of this schema, which counts as long as the session lasts. A master that answers is '
+                          'left by pgkeeper.switchover, run there.', quote_ident(target));
+  end if;
+  if accept_data_loss is null then
+    raise exception 'failover: accept_data_loss must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  select n.name into master from pgkeeper.node_info n where n.is_master;
+  if target = master then
+    raise exception 'failover: "%" is the master already, and takes writes', target
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  raise notice 'the master "%" takes writes, so this is a switchover: nothing is lost', master;
+  return pgkeeper.switchover(target);
 end
 $$;
 
@@ -2430,6 +3158,56 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.cluster_state_forward() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if new.epoch < old.epoch or new.version < old.version then
+    raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
+        new.epoch, new.version, old.epoch, old.version
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
+      using errcode = 'object_not_in_prerequisite_state',
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If it stays so, see pgkeeper status for who is master. On a server that has left its cluster for good, '
+                   'in this session: SET pg_keeper.edit_promoted = on.';
+  end if;
+  if new.version = old.version and new is distinct from old then
+    new.version := pgkeeper.next_version(old.version);
+  elsif new.version > old.version then
+    perform pgkeeper.next_version(old.version); -- the writer has raised it; the rest of the transaction need not
+  end if;
+  new.changed_at := clock_timestamp();
+  perform pgkeeper.give_way();
+  return new;
+end
+$$;
+
+create or replace function pgkeeper.cluster_state_notify() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if current_setting('synchronous_standby_names') = 'pgkeeper_hold' then
+    return null; -- Every commit waits; and in a failover this is the quick way.
+  end if;
+  if exists (select from pg_locks l join pg_stat_activity a on a.pid = l.pid
+             where l.locktype = 'object' and l.database = 0 and l.classid = 'pg_database'::regclass and l.objid = 0
+               and l.granted and a.wait_event = 'SyncRep') then
+    return null;
+  end if;
+  perform pg_notify('pgkeeper', format('{"version":%s,"epoch":%s}', new.version, new.epoch));
+  return null;
+end
+$$;
+
 create or replace function pgkeeper.node_info_changed() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -2483,6 +3261,46 @@ create or replace view pgkeeper.status as
   from pgkeeper.witness_info w) s
   order by s.seqno;
 
+create or replace view pgkeeper.repl_status as
+  select n.name,
+         case when here.standby then coalesce(receiver.status, 'disconnected')
+              when n.name = here.name then 'master'
+              else coalesce(sender.state, 'disconnected') end as state,
+         -- greatest() leaves NULL out, so what is not known is asked for first.
+         case when here.standby and receiver.latest_end_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(receiver.latest_end_lsn, here.received), 0)::bigint
+              when here.standby then null
+              when n.name = here.name then 0
+              when sender.flush_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.received, sender.flush_lsn), 0)::bigint end as replication_lag,
+         case when here.standby then pg_catalog.pg_wal_lsn_diff(here.received, here.replayed)::bigint
+              when n.name = here.name then 0
+              when sender.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(sender.flush_lsn, sender.replay_lsn), 0)::bigint end as apply_lag,
+         case when here.standby and receiver.status = 'streaming' and here.replayed >= here.received then interval '0'
+              when here.standby then here.replayed_ago
+              when n.name = here.name or sender.replay_lsn >= here.received then interval '0'
+              else sender.replay_lag end as time_lag
+  from pgkeeper.node_info n
+  cross join (
+    select pgkeeper.own_name() as name,
+           r.standby,
+           case when r.standby
+                then greatest(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn())
+                else pg_catalog.pg_current_wal_lsn() end as received,
+           case when r.standby then pg_catalog.pg_last_wal_replay_lsn() end as replayed,
+           pg_catalog.clock_timestamp() - pg_catalog.pg_last_xact_replay_timestamp() as replayed_ago
+    from (select pg_catalog.pg_is_in_recovery() as standby offset 0) r offset 0) here
+  left join pg_catalog.pg_stat_wal_receiver receiver on here.standby
+  left join lateral (
+    select r.state, r.flush_lsn, r.replay_lsn, r.replay_lag
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not here.standby
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) sender on true
+  where not here.standby or n.name = here.name
+  order by n.seqno;
+
 drop function pgkeeper.begin_change(text, text);
 
 drop function pgkeeper.repeat_in_own_session(text);
@@ -2501,3 +3319,161 @@ drop function pgkeeper.setting_quantity(text);
 
 comment on table pgkeeper.node_info is
   'The nodes of the cluster. Change it through pgkeeper.add_node and pgkeeper.del_node; of a row only conninfo may be updated, by the owner; what it leads to is checked by nobody.';
+
+comment on column pgkeeper.node_info.seqno is 'Order of registration; breaks ties; never used again after del_node.';
+
+comment on column pgkeeper.node_info.conninfo is 'libpq connection string to the node, for workers; may hold a password.';
+
+comment on column pgkeeper.node_info.is_master is 'The master of the present epoch; at most one row.';
+
+comment on sequence pgkeeper.node_info_seqno_seq is 'Numbers of node_info.seqno.';
+
+comment on column pgkeeper.witness_info.seqno is 'Order of registration, in one row of numbers with the nodes.';
+
+comment on column pgkeeper.witness_info.name is 'Name of the witness; no node has the same.';
+
+comment on column pgkeeper.witness_info.conninfo is 'libpq connection string to the witness, for workers; may hold a password.';
+
+comment on column pgkeeper.witness_info.database is 'Database in which its vote is taken and its row is kept.';
+
+comment on column pgkeeper.witness_info.token is 'Fresh with each add_witness: rows that were kept there before are never read again.';
+
+comment on column pgkeeper.witness_info.system_identifier is 'System identifier of the server that was added; on another one the vote is void.';
+
+comment on column pgkeeper.witness_info.timeline is 'Its timeline when it was added; on another one the vote is void.';
+
+comment on column pgkeeper.witness_info.address is 'Its address and port as it sees them itself; under another one the vote is void. Empty for a local socket.';
+
+comment on table pgkeeper.cluster_state is 'One row: who is master, who votes, who must have every commit. Written by triggers and by the master''s worker.';
+
+comment on column pgkeeper.cluster_state.epoch is '+1 at every change of master.';
+
+comment on column pgkeeper.cluster_state.version is '+1 for every transaction that changes the registry; never goes back.';
+
+comment on column pgkeeper.cluster_state.promotion_id is 'Fresh with every promotion: tells two promotions from the same point apart.';
+
+comment on column pgkeeper.cluster_state.promotions is 'The promotion behind each timeline of this history, oldest first: [{"timeline","id"}].';
+
+comment on column pgkeeper.cluster_state.sync_wish is 'The user''s synchronous_standby_names as understood by the worker.';
+
+comment on column pgkeeper.cluster_state.sync_members is 'R: the nodes of which sync_needed have every acknowledged commit.';
+
+comment on column pgkeeper.cluster_state.sync_needed is 'k of R; 0 while degraded or off.';
+
+comment on column pgkeeper.cluster_state.sync_wished is 'k of the wish; 0 = synchronous replication is off by wish.';
+
+comment on column pgkeeper.cluster_state.voters is 'Voters in force: [{"name","kind","conninfo","database","seqno"}]; changed one at a time by the master''s worker.';
+
+comment on column pgkeeper.cluster_state.nodes is 'Copy of node_info in the same shape as voters, kept by a trigger: the wish.';
+
+comment on column pgkeeper.cluster_state.changed_at is 'Time of the last change, by the clock of the master of that time.';
+
+comment on column pgkeeper.events.id is 'Order of writing.';
+
+comment on column pgkeeper.events.at is 'Wall time of the node that saw it.';
+
+comment on column pgkeeper.events.sentence is 'The reason in words.';
+
+comment on column pgkeeper.events.details is 'The numbers behind it.';
+
+comment on sequence pgkeeper.events_id_seq is 'Numbers of events.id.';
+
+comment on table pgkeeper.requests is 'What was asked of the workers by pgkeeper.switchover, and what became of it.';
+
+comment on column pgkeeper.requests.id is 'Order of asking; what the functions return.';
+
+comment on column pgkeeper.requests.target is 'The node that is to be master; NULL until the worker has chosen one.';
+
+comment on column pgkeeper.requests.options is 'Further wishes.';
+
+comment on column pgkeeper.requests.reason is 'Why it is in that state, in words.';
+
+comment on column pgkeeper.requests.epoch is 'Epoch in which it was asked, or in which the worker took it up.';
+
+comment on column pgkeeper.requests.asked_at is 'When it was asked.';
+
+comment on sequence pgkeeper.requests_id_seq is 'Numbers of requests.id.';
+
+comment on column pgkeeper.node_plan.maintenance is 'No candidate, and its worker neither starts nor rejoins its server.';
+
+comment on column pgkeeper.node_plan.priority is 'In place of pg_keeper.priority of that server; NULL = the setting counts.';
+
+comment on column pgkeeper.cluster_plan.pause is 'off; on = nobody is promoted or fenced by itself; ending = resume was asked for, the master''s worker ends the pause.';
+
+comment on function pgkeeper.setting_ms(text, integer) is 'The duration a setting holds, in milliseconds.';
+
+comment on function pgkeeper.show_statement(text) is 'Ends hide_statement, with what that returned.';
+
+comment on function pgkeeper.conninfo_default(text, text, text) is 'The conninfo with a default put before it.';
+
+comment on function pgkeeper.conninfo_override(text, text, text) is 'The conninfo with a value that overrules its own.';
+
+comment on function pgkeeper.dblink_schema() is 'Quoted name of the schema dblink lives in.';
+
+comment on function pgkeeper.ask_directly(text, text, integer) is 'One answer of another server, asked from this session.';
+
+comment on function pgkeeper.loopback_conninfos(text) is 'Connection strings by which this server may reach itself.';
+
+comment on function pgkeeper.ask_through_loopback(text, text, integer) is 'One answer of another server, asked from a second session of this one.';
+
+comment on function pgkeeper.ask(text, text, integer) is 'One answer of another server, within a bound.';
+
+comment on function pgkeeper.indirect_kill(text) is 'Tells all workers to read the registry again; for old scripts.';
+
+comment on function pgkeeper.registry_json() is 'node_info and witness_info in the shape of cluster_state.voters, with what is planned for them.';
+
+comment on function pgkeeper.give_way() is 'For whoever locks the row of cluster_state: the commit waits for no standby, and a transaction that idles is ended after 10 s.';
+
+comment on function pgkeeper.sync_wish() is 'The wished synchronous_standby_names.';
+
+comment on function pgkeeper.refresh_flags() is 'Sets is_sync and is_nextmaster of all nodes from the wished synchronous_standby_names.';
+
+comment on function pgkeeper.refuse_edit_by_hand(text, text, jsonb, jsonb) is
+  'Refuses a change of node_info or witness_info by hand, save of conninfo, where workers go by it.';
+
+comment on function pgkeeper.server_facts(text) is 'What add_node and add_witness have to know of a server.';
+
+comment on function pgkeeper.refuse_beside_lost_node() is 'Refuses a third voter while one of two nodes alone is lost, or gives no vote.';
+
+comment on function pgkeeper.check_standby_node(text, text, jsonb) is 'Refuses a later node that is not a streaming standby of this server.';
+
+comment on function pgkeeper.add_node(text, text) is
+  'Registers a node: the first is the master and this server, each later one a standby that streams from it under that name.';
+
+comment on function pgkeeper.add_witness(text, text) is
+  'Registers a witness: any PostgreSQL server that is no member of this cluster; it lends its vote and keeps one row.';
+
+comment on function pgkeeper.remove_node(text, integer) is 'Takes a node out of the registry; use del_node.';
+
+comment on function pgkeeper.own_name() is 'Name of the node this server is, for display.';
+
+comment on function pgkeeper.failover_here(boolean) is 'Asks the worker of this standby to take over where nobody is master; counts while the session lasts.';
+
+comment on function pgkeeper.check_planned_node(text, text) is 'Refuses a name that is no node''s; true if it is the master''s.';
+
+comment on function pgkeeper.switchover(text) is
+  'Asks the workers to make another node master: the named one, or the best. Returns the number of the request; see pgkeeper.requests.';
+
+comment on function pgkeeper.failover(text, boolean) is 'Asks the workers to make that node master: on a master that takes writes by a switchover. Returns the number of the request; see pgkeeper.requests.';
+
+comment on function pgkeeper.pause() is 'Pauses the cluster: nobody is promoted or fenced by itself. False if it was paused.';
+
+comment on function pgkeeper.resume(boolean) is
+  'Ends a pause; false if there is none. On a standby whose master is gone it counts for as long as the session lasts.';
+
+comment on function pgkeeper.candidate_beside(text) is 'Whether any node but the master and this one may become master, by its priority and maintenance.';
+
+comment on function pgkeeper.set_maintenance(text, boolean, boolean) is
+  'Puts a node into maintenance, or ends it: no candidate, and its worker leaves its server alone. False if it was so already.';
+
+comment on function pgkeeper.set_priority(text, integer) is 'Sets the priority of a node: 0 = never master, NULL = the setting of its server counts.';
+
+comment on function pgkeeper.cluster_state_forward() is 'Keeps epoch and version of cluster_state from falling, and raises the version.';
+
+comment on function pgkeeper.cluster_state_notify() is 'Tells every worker of a change of the registry.';
+
+comment on trigger keep on pgkeeper.cluster_state is 'The one row stays.';
+
+comment on view pgkeeper.status is 'The cluster as this server knows it, one row per node and witness; asks nobody.';
+
+comment on view pgkeeper.repl_status is 'How far each standby is behind, in bytes not received, bytes not replayed, and time.';

@@ -1,6 +1,6 @@
--- What only an extension needs: pg_dump leaves out the rows of an extension's tables unless they are named here.
--- cluster_state, node_state, cluster_plan and requests are left out on purpose: they are facts about one running cluster, and a database restored
--- from a dump is another one (another system identifier), whose workers must not believe them.
+-- For the extension only: pg_dump skips the rows of an extension's tables unless they are listed here.
+-- cluster_state, node_state, cluster_plan and requests are deliberately not listed. They describe one running
+-- cluster. A restored dump has another system identifier, and its workers must not trust them.
 
 select pg_catalog.pg_extension_config_dump('pgkeeper.node_info', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.node_info_seqno_seq', '');

@@ -1,5 +1,5 @@
--- Nothing for PUBLIC: conninfo may hold passwords, and indirect_polling connects wherever it is told to.
--- What a worker's role needs is in deploy/grants.sql.
+-- PUBLIC gets no privileges: a conninfo may contain a password, and indirect_polling connects to any address
+-- it is given. deploy/grants.sql has the privileges of the workers' role.
 
 revoke all on schema pgkeeper from public;
 revoke all on all tables in schema pgkeeper from public;

@@ -1,7 +1,9 @@
--- Registers a node: the first is the master, each later one a standby that streams from it. All checks come before the first
--- change, so nothing is stored of a refused node, and no message holds anything of the conninfo, nor does the log with the statement.
--- Order of locks: node_info in a mode that keeps out other add_node and del_node but no worker's update, held while the network is
--- asked; then the row of cluster_state; then rows of node_info. A worker takes the last two in the same order.
+-- Registers a node. The first node is the master. Each later node is a standby that streams from it.
+-- All checks run before the first change, so a refused node leaves nothing behind. The conninfo appears in no
+-- message, and a failing statement is not logged.
+-- Lock order: (1) node_info, in a mode that blocks other add_node and del_node calls but not a worker's
+-- update, held during the network checks; (2) the row of cluster_state; (3) rows of node_info. A worker takes
+-- the last two in the same order.
 
 create function pgkeeper.add_node(node_name text, conninfo text) returns boolean
 language plpgsql volatile
@@ -16,8 +18,8 @@ declare
   identity  text;
   promotion uuid := gen_random_uuid();
   logged    text := pgkeeper.hide_statement();
-  patience  timestamptz := clock_timestamp() + interval '7 s';
-  told      boolean := false;
+  deadline  timestamptz := clock_timestamp() + interval '7 s';
+  notified  boolean := false;
   done      text;
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
@@ -35,31 +37,32 @@ begin
   first := not exists (select from pgkeeper.node_info);
   select c.system_identifier into identity from pgkeeper.cluster_state c;
   if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then
-    raise exception 'the registry in this database is that of another cluster; it came with a restored dump or a copy'
+    raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
   end if;
 
   if first and own <> node_name then
-    raise exception 'this server is called "%" by its pg_keeper.node_name, not "%"', own, node_name
+    raise exception 'register the master first: no node is registered yet, and this server is "%" (pg_keeper.node_name), not "%"', own, node_name
       using errcode = 'invalid_parameter_value',
-            hint = 'Its worker goes by that name. Register it so, or change pg_keeper.node_name first, reload, and start its worker again.';
+            hint = format('Register this server as "%s" with SELECT pgkeeper.add_node(...), then each standby.', own);
   end if;
 
-  -- Another server under the name of a voter would count for both: its commits, and its vote.
+  -- Refuse a second server under a voter's name. Its commits and its vote would count as that voter's.
   if not first and exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
                            where v ->> 'name' = node_name and v ->> 'conninfo' <> add_node.conninfo) then
     raise exception 'node "%" was removed, and its old server is still a voter', node_name
       using errcode = 'object_in_use',
-            hint = 'Try again in a moment. Where it stays so, the nodes that are left are no majority: start another one, or register this one under another name.';
+            hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
   end if;
 
   facts := pgkeeper.server_facts(conninfo);
-  -- One that was just started, or lost its stream, tries again after wal_retrieve_retry_interval: 5 s unless somebody set it.
-  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < patience loop
-    if not told then
+  -- A standby that has just started or lost its stream reconnects after wal_retrieve_retry_interval (5 s by
+  -- default).
+  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < deadline loop
+    if not notified then
       raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
-      told := true;
+      notified := true;
     end if;
     perform pg_sleep(0.2);
     facts := pgkeeper.server_facts(conninfo);
@@ -71,13 +74,13 @@ begin
     perform pgkeeper.refuse_beside_lost_node();
   end if;
   if facts ->> 'database' <> current_database() then
-    raise exception 'the conninfo leads to another database than the one the registry lives in, which is "%"', current_database()
+    raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
       using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
   end if;
 
   perform from pgkeeper.cluster_state c for update;
   if first then
-    -- Of an earlier cluster, whose nodes were deleted: its witnesses would become voters of this one.
+    -- Delete what an earlier cluster left behind. Its witnesses would become voters of this cluster.
     delete from pgkeeper.witness_info;
     delete from pgkeeper.node_plan;
   end if;
@@ -101,4 +104,4 @@ end
 $$;
 
 comment on function pgkeeper.add_node(text, text) is
-  'Registers a node: the first is the master and this server, each later one a standby that streams from it under that name.';
+  'Registers a node. The first node must be this server, the master. Each later node must be a standby that streams from it under that name.';

@@ -1,5 +1,6 @@
--- Registers a witness: any PostgreSQL server that is no member of this cluster. Nothing is installed there; the workers make a table of
--- their own. All checks come before the first change. Order of locks as in add_node.
+-- Registers a witness: any PostgreSQL server outside this cluster. Nothing has to be installed there, because
+-- the workers create their own table. All checks run before the first change. The lock order is that of
+-- add_node.
 
 create function pgkeeper.add_witness(name text, conninfo text) returns boolean
 language plpgsql volatile
@@ -25,7 +26,7 @@ begin
   perform pgkeeper.check_node_name(name);
   perform pgkeeper.check_conninfo(name, conninfo);
   if (select count(*) < 2 from pgkeeper.node_info) then
-    raise exception 'a witness needs two nodes to decide between, and there % registered',
+    raise exception 'a witness needs two registered nodes, and there %',
         (select case count(*) when 0 then 'is none' else 'is one' end from pgkeeper.node_info)
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Register the standby first: SELECT pgkeeper.add_node(...). With one node and a witness, the loss of the witness would stop the node.';
@@ -48,4 +49,4 @@ end
 $$;
 
 comment on function pgkeeper.add_witness(text, text) is
-  'Registers a witness: any PostgreSQL server that is no member of this cluster; it lends its vote and keeps one row.';
+  'Registers a witness: any PostgreSQL server outside this cluster. It votes and stores a copy of the cluster state.';

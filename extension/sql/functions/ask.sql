@@ -1,4 +1,5 @@
--- Asks a server one query that gives one text, within a bound on every version. {"answer": text} or {"failure": reason}.
+-- Runs a query that returns one text value on another server, with a timeout that works on every PostgreSQL
+-- version. Returns {"answer": text} or {"failure": reason}.
 
 create function pgkeeper.ask(conninfo text, query text, timeout_ms integer) returns jsonb
 language plpgsql volatile
@@ -8,7 +9,7 @@ declare
   bound_ms bigint := (select s.setting::bigint from pg_settings s where s.name = 'statement_timeout');
   answer   jsonb;
 begin
-  -- dblink keeps connect_timeout itself, or the caller has set a bound that is near enough.
+  -- Before PostgreSQL 16, dblink obeys connect_timeout. A short statement_timeout of the caller works too.
   if current_setting('server_version_num')::integer < 160000 or bound_ms between 1 and timeout_ms + 2000 then
     return pgkeeper.ask_directly(conninfo, query, timeout_ms);
   end if;
@@ -18,14 +19,14 @@ begin
   elsif bound_ms > 0 then
     return pgkeeper.ask_directly(conninfo, query, timeout_ms);
   end if;
-  raise exception 'cannot ask another server within a bound: this server does not let a second session of its own in'
+  raise exception 'cannot query another server with a timeout: this server refuses the loopback connection that is needed for it'
     using errcode = 'object_not_in_prerequisite_state',
           hint = format('%sOr run SET statement_timeout = %L in this session and try again.',
                         case when (select r.rolsuper from pg_roles r where r.rolname = current_user)
-                             then 'Let the superuser in by local socket or from its own address in pg_hba.conf. '
+                             then 'In pg_hba.conf, allow the superuser to connect by local socket or from the address of this server. '
                              else 'A role that is not superuser needs a password in the conninfo, or the right to connect without one '
                                   '(deploy/grants.sql). ' end, timeout_ms || 'ms');
 end
 $$;
 
-comment on function pgkeeper.ask(text, text, integer) is 'One answer of another server, within a bound.';
+comment on function pgkeeper.ask(text, text, integer) is 'Queries another server, with a timeout.';

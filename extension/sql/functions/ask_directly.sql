@@ -1,8 +1,9 @@
--- Asks a server one query that gives one text, from this very session. Gives {"answer": text} or {"failure": reason}, with
--- "refused": true if the server itself has refused the connection. It does not raise for anything that is wrong with that server.
--- Bound: before PostgreSQL 16 dblink waits for a connection connect_timeout long, in whole seconds, at least 2, for each address the
--- host name has. From 16 on dblink ignores connect_timeout, and only a cancel ends the wait: statement_timeout of this session
--- (a cancel after the deadline is taken as "no answer"), or ask_through_loopback.
+-- Runs a query that returns one text value on another server, from this session. Returns {"answer": text} or
+-- {"failure": reason}, with "refused": true if that server rejected the connection. A fault of that server
+-- never raises an error.
+-- Before PostgreSQL 16, dblink waits for connect_timeout: whole seconds, at least 2, for each address of the
+-- host name. From 16 on, dblink ignores connect_timeout, and only a cancel ends the wait. The caller must
+-- then set statement_timeout or use ask_through_loopback. A cancel after the deadline counts as "no answer".
 
 create function pgkeeper.ask_directly(conninfo text, query text, timeout_ms integer) returns jsonb
 language plpgsql volatile
@@ -20,7 +21,8 @@ declare
   refused  boolean;
 begin
   begin
-    perform set_config('lc_messages', 'C', true); -- in another language connection_failure withholds libpq's own reasons
+    -- connection_failure can show libpq's own reasons only in English.
+    perform set_config('lc_messages', 'C', true);
   exception when insufficient_privilege then
     null;
   end;
@@ -29,13 +31,15 @@ begin
     answer := pgkeeper.link_answer(link, query, deadline);
   exception
     when undefined_object then
-      raise; -- dblink is missing here
+      raise; -- dblink is not installed on this server
     when others then
       get stacked diagnostics state = returned_sqlstate, detail = pg_exception_detail;
-      -- In every language a server's message follows its severity, a colon and two blanks. fe_sendauth is not translated.
+      -- In every language, a server's message follows its severity, a colon and two spaces. fe_sendauth is
+      -- not translated.
       refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
       failure := case
-        -- connect_timeout counts whole seconds and may end one early. The time tells a timeout in any language.
+        -- connect_timeout counts whole seconds and may expire one second early. The elapsed time identifies a
+        -- timeout in any language.
         when link is null and not refused
              and clock_timestamp() >= deadline - least(1000, timeout_ms - 900) * interval '1 ms' then 'no answer in time'
         when link is null then pgkeeper.connection_failure(state, detail)
@@ -47,10 +51,10 @@ begin
 exception when query_canceled then
   perform pgkeeper.link_close(link);
   if clock_timestamp() < deadline then
-    raise; -- somebody cancelled us; that says nothing about the server
+    raise; -- this session was cancelled, which says nothing about the other server
   end if;
   return jsonb_build_object('failure', 'no answer in time');
 end
 $$;
 
-comment on function pgkeeper.ask_directly(text, text, integer) is 'One answer of another server, asked from this session.';
+comment on function pgkeeper.ask_directly(text, text, integer) is 'Queries another server from this session.';

@@ -1,7 +1,8 @@
--- Asks a server through a second session of this server, which is given a statement_timeout and can be left behind: from
--- PostgreSQL 16 on nothing else ends dblink's wait for a frozen server. NULL if no second session can be had.
--- The conninfo goes there as a session setting, so that the statement which may be cancelled, and then be logged with its text,
--- does not hold it.
+-- Queries another server through a second session on this server. That session has a statement_timeout and
+-- can be abandoned. From PostgreSQL 16 on, nothing else ends dblink's wait for a hung server. Returns NULL if
+-- no second session can be opened.
+-- The conninfo is passed as a session setting. A cancelled statement is logged with its text, so that
+-- statement must not contain the conninfo.
 
 create function pgkeeper.ask_through_loopback(conninfo text, query text, timeout_ms integer) returns jsonb
 language plpgsql volatile
@@ -47,10 +48,10 @@ begin
       timeout_ms, greatest(timeout_ms - 50, 1)), deadline);
   exception
     when query_canceled or others then
-      -- That session's own statement_timeout comes here under the same SQLSTATE as a cancel of this session.
+      -- The second session's statement_timeout has the same SQLSTATE as a cancel of this session.
       if sqlstate = '57014' and clock_timestamp() < asked_at + timeout_ms * interval '1 ms' then
         perform pgkeeper.link_close(link);
-        raise; -- somebody cancelled us
+        raise; -- this session was cancelled
       end if;
       answer := jsonb_build_object('failure', 'no answer in time')::text;
   end;
@@ -59,4 +60,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.ask_through_loopback(text, text, integer) is 'One answer of another server, asked from a second session of this one.';
+comment on function pgkeeper.ask_through_loopback(text, text, integer) is
+  'Queries another server through a second session on this server.';

@@ -1,9 +1,11 @@
--- The first step of every function that changes the registry. It makes the change independent of the
+-- The first step of every function that changes the registry. It makes the change independent of these
 -- defaults of the server, the database and the role:
---   default_transaction_isolation  above READ COMMITTED, any write of a worker meanwhile is a serialization failure
---   default_transaction_read_only  is obeyed only if the client has set it
---   session_replication_role       "replica" would skip the triggers that tell the workers
--- Returns NULL if the caller is to make the change. Otherwise a second session has made it, with this result.
+-- - default_transaction_isolation: above READ COMMITTED, a worker's concurrent write would cause a
+--   serialization failure.
+-- - default_transaction_read_only: it is obeyed only if the client has set it.
+-- - session_replication_role: "replica" would skip the triggers that notify the workers.
+-- Returns NULL if the caller must make the change. Otherwise a second session has made it, and this is its
+-- result.
 
 create function pgkeeper.begin_change(what text, conninfo text) returns text
 language plpgsql volatile
@@ -39,4 +41,4 @@ end
 $$;
 
 comment on function pgkeeper.begin_change(text, text) is
-  'Prepares a change of the registry; a result other than NULL is that of a second session, which has made the change.';
+  'Prepares a change of the registry. A non-NULL result means that a second session has already made the change.';

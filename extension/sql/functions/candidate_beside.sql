@@ -1,4 +1,5 @@
--- May any node but the master and this one become master, by what was planned? NULL leaves out nobody.
+-- Is there a standby other than this node whose priority and maintenance allow its promotion? With NULL,
+-- every standby is considered.
 
 create function pgkeeper.candidate_beside(node text) returns boolean
 language sql stable
@@ -10,4 +11,5 @@ as $$
       and not coalesce(p.maintenance, false) and coalesce(p.priority, 1) > 0)
 $$;
 
-comment on function pgkeeper.candidate_beside(text) is 'Whether any node but the master and this one may become master, by its priority and maintenance.';
+comment on function pgkeeper.candidate_beside(text) is
+  'True if priority and maintenance allow the promotion of a standby other than this node.';

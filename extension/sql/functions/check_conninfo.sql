@@ -1,5 +1,5 @@
--- Refuses a conninfo that a worker cannot use. libpq takes more than the workers do, so a test connection
--- over dblink does not show this.
+-- Refuses a conninfo that a worker cannot use. libpq accepts more than the workers do, so a test connection
+-- through dblink is not enough.
 
 create function pgkeeper.check_conninfo(node text, conninfo text) returns void
 language plpgsql volatile

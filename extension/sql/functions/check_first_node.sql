@@ -1,4 +1,4 @@
--- The first node is the master, and that is the server add_node runs on.
+-- The first node must be the master, which is the server on which add_node runs.
 
 create function pgkeeper.check_first_node(facts jsonb) returns void
 language plpgsql stable
@@ -8,14 +8,14 @@ begin
   if (facts ->> 'same_server')::boolean then
     return;
   end if;
-  raise exception 'the first node is the master and must be this server, but the conninfo leads to another one'
+  raise exception 'register the master first: the first node must be this server, but the conninfo leads to another one'
     using errcode = 'object_not_in_prerequisite_state',
           detail = case
-            when (facts ->> 'in_recovery')::boolean then 'The server it leads to is a standby.'
+            when (facts ->> 'in_recovery')::boolean then 'That server is a standby.'
             when facts ->> 'identifier' is distinct from (select c.system_identifier::text from pg_control_system() c)
-              then 'The server it leads to belongs to another cluster (another system identifier).'
-            else 'The server it leads to is another one with the same system identifier.' end,
-          hint = 'Register the master first, with a conninfo that leads to the server you are connected to; then its standbys.';
+              then 'That server belongs to another cluster (its system identifier differs).'
+            else 'That server has the same system identifier, but is not this server.' end,
+          hint = 'Give a conninfo that leads to the server you are connected to. Register its standbys afterwards.';
 end
 $$;
 

@@ -1,4 +1,4 @@
--- Refuses a name that is no node's; true if it is the master's.
+-- Refuses a name that is not a registered node. Returns true if the node is the master.
 
 create function pgkeeper.check_planned_node(what text, node text) returns boolean
 language plpgsql stable
@@ -28,4 +28,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.check_planned_node(text, text) is 'Refuses a name that is no node''s; true if it is the master''s.';
+comment on function pgkeeper.check_planned_node(text, text) is
+  'Refuses a name that is not a registered node. Returns true if the node is the master.';

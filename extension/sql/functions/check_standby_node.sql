@@ -1,4 +1,5 @@
--- A later node is a standby of this very cluster, streams from this server under its name, and has no other name here.
+-- Every node after the first must be a standby of this cluster, must stream from this server under its name,
+-- and must not be registered under another name.
 
 create function pgkeeper.check_standby_node(node_name text, conninfo text, facts jsonb) returns void
 language plpgsql volatile
@@ -9,7 +10,8 @@ declare
   other  record;
   theirs jsonb;
   ours   text;
-  -- Where the conninfo ended: '' = a socket. Debian gives 127.0.1.1 to the host's own name, which leads there from elsewhere too.
+  -- Server addresses that only this host can use; '' is a socket. 127.0.1.1 is not among them: Debian gives
+  -- it to the host's own name, which works from other hosts too.
   here   constant text := '^$|^127\.0\.0\.|^::1:';
 begin
   if (facts ->> 'same_server')::boolean then
@@ -27,24 +29,25 @@ begin
       using errcode = 'object_not_in_prerequisite_state',
             hint = format('Set primary_conninfo there, with application_name=%s, and see its log.', node_name);
   elsif facts #>> '{receiver,conninfo}' is null then
-    raise exception 'the user of the conninfo may not see under which name the standby streams'
+    raise exception 'the user of the conninfo may not see the application_name of the standby'
       using errcode = 'insufficient_privilege', hint = 'Grant that user pg_monitor (see deploy/grants.sql).';
   elsif pgkeeper.receiver_name(facts #>> '{receiver,conninfo}') is distinct from node_name then
     raise exception 'the server streams as "%", not as "%"', pgkeeper.receiver_name(facts #>> '{receiver,conninfo}'), node_name
       using errcode = 'object_not_in_prerequisite_state',
-            hint = format('Set application_name=%s in its primary_conninfo and reload it, or register it under the name it has.', node_name);
+            hint = format('Set application_name=%s in its primary_conninfo and reload it, or register it under its current application_name.', node_name);
   end if;
   if facts ->> 'address' !~ here then
     select n.conninfo into ours from pgkeeper.node_info n where n.is_master;
     if pgkeeper.server_facts(ours) ->> 'address' ~ here then
-      raise exception 'this master is registered with a conninfo that leads here from this host only, and the standby is on another one'
+      raise exception 'this master is registered with a conninfo that works on this host only, and the standby is on another host'
         using errcode = 'object_not_in_prerequisite_state',
-              hint = format('First give it one that every host can use: UPDATE pgkeeper.node_info SET conninfo = ''host=ADDRESS ...'' WHERE name = %L;',
+              hint = format('First give the master a conninfo that every host can use: UPDATE pgkeeper.node_info SET conninfo = ''host=ADDRESS ...'' WHERE name = %L;',
                             (select n.name from pgkeeper.node_info n where n.is_master));
     end if;
   end if;
   perform pgkeeper.check_streaming(node_name);
-  -- A server streams under one name only, so it can hide only behind a node that does not stream now: ask those.
+  -- A server streams under one name only. It can therefore only be the duplicate of a node that is not
+  -- streaming now, so query those nodes.
   for other in
     select n.name, n.conninfo from pgkeeper.node_info n
     where not n.is_master
@@ -60,4 +63,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.check_standby_node(text, text, jsonb) is 'Refuses a later node that is not a streaming standby of this server.';
+comment on function pgkeeper.check_standby_node(text, text, jsonb) is
+  'Refuses a node that is not a streaming standby of this server.';

@@ -1,5 +1,5 @@
--- Waits up to 7 s until a standby streams from this server under the given name: one that was just started or reconnects
--- (after wal_retrieve_retry_interval, 5 s unless set) must not be refused for it.
+-- Waits up to 7 s for a standby to stream from this server under the given name. A standby that has just
+-- started or lost its stream reconnects after wal_retrieve_retry_interval (5 s by default).
 
 create function pgkeeper.check_streaming(node_name text) returns void
 language plpgsql volatile
@@ -11,7 +11,7 @@ declare
   present  text;
 begin
   loop
-    perform pg_stat_clear_snapshot(); -- else every look in this transaction shows the same
+    perform pg_stat_clear_snapshot(); -- otherwise every poll in this transaction sees the same data
     select count(*) filter (where r.state = 'streaming'),
            string_agg(distinct coalesce(r.state, 'state hidden from this role'), ', ')
       into streams, present
@@ -23,9 +23,9 @@ begin
     return;
   elsif streams > 1 then
     raise exception '% servers stream from this server as "%"', streams, node_name
-      using errcode = 'object_not_in_prerequisite_state', hint = 'Give each standby an application_name of its own in primary_conninfo.';
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Give each standby a unique application_name in primary_conninfo.';
   elsif not pg_has_role('pg_read_all_stats', 'usage') then
-    raise exception 'this role may not see who streams from this server'
+    raise exception 'this role may not see which standbys stream from this server'
       using errcode = 'insufficient_privilege', hint = 'Grant it pg_monitor.';
   elsif present is not null then
     raise exception 'node "%" is connected to this server but does not stream yet (%)', node_name, present

@@ -1,6 +1,6 @@
--- A conninfo with a value for one keyword that its own text may overrule: libpq takes the last of two equal keywords, so
--- putting ours first needs no parsing and cannot spoil what follows. In a URI the first "?" after the user's part begins the
--- keywords. The value must need no quoting.
+-- Adds a default for one keyword to a conninfo. libpq uses the last occurrence of a keyword, so putting the
+-- default first needs no parsing and cannot corrupt what follows. In a URI, the keywords begin at the first
+-- "?" after the user part. The value must not need quoting.
 
 create function pgkeeper.conninfo_default(conninfo text, keyword text, value text) returns text
 language plpgsql immutable
@@ -18,4 +18,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.conninfo_default(text, text, text) is 'The conninfo with a default put before it.';
+comment on function pgkeeper.conninfo_default(text, text, text) is
+  'The conninfo with a default value for one keyword.';

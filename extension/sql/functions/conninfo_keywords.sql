@@ -1,5 +1,5 @@
--- The keywords of a libpq connection string in either form, in their order. A row with a NULL keyword or
--- value stands for a syntax error. src/core/conninfo.ts has the same grammar.
+-- Returns the keywords of a libpq connection string or URI, in order. A row with a NULL keyword or value
+-- marks a syntax error. src/core/formats/conninfo.ts has the same grammar.
 
 create function pgkeeper.conninfo_keywords(conninfo text) returns table (keyword text, value text)
 language plpgsql immutable

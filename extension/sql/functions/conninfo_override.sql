@@ -1,5 +1,6 @@
--- A conninfo with one more keyword that overrules its own text. NULL where text cannot be added behind it: after an empty value
--- ("password=") libpq would take our keyword for that value, and a backslash at the end would swallow the blank.
+-- Appends a keyword to a conninfo, overriding any earlier value. Returns NULL if nothing can be appended:
+-- after an empty value ("password="), libpq would read the new keyword as that value, and a trailing
+-- backslash would escape the separating space.
 
 create function pgkeeper.conninfo_override(conninfo text, keyword text, value text) returns text
 language plpgsql immutable
@@ -8,7 +9,7 @@ set standard_conforming_strings = on
 as $$
 begin
   if conninfo ~ '^postgres(ql)?://' then
-    -- Only what occurs in addresses and names needs encoding; anything else in the value is not for a URI.
+    -- Encode only the characters that occur in addresses and names. Other values are not passed for a URI.
     return conninfo
       || case when substring(conninfo from '^postgres(?:ql)?://(?:[^@/]*@)?(.*)$') not like '%?%' then '?'
               when conninfo ~ '&$|^[^?]*\?$' then '' else '&' end
@@ -21,4 +22,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.conninfo_override(text, text, text) is 'The conninfo with a value that overrules its own.';
+comment on function pgkeeper.conninfo_override(text, text, text) is
+  'The conninfo with the value of one keyword overridden.';

@@ -1,5 +1,5 @@
--- Why a worker cannot use a conninfo, or NULL. The answer names the keyword and holds no secret.
--- src/core/conninfo-rules.ts has the same rules, and a test compares the two.
+-- Returns why a worker cannot use a conninfo, or NULL. The result names the keyword and contains no secret.
+-- src/core/formats/conninfo-rules.ts has the same rules, and a test compares the two.
 
 create function pgkeeper.conninfo_problem(conninfo text) returns text
 language plpgsql immutable

@@ -1,4 +1,5 @@
--- dblink may live in any schema. It is looked up instead of trusted to a search_path, where somebody else could stand in for it.
+-- dblink may be installed in any schema. Look the schema up, because another role could shadow dblink's
+-- functions on a search_path.
 
 create function pgkeeper.dblink_schema() returns text
 language plpgsql stable
@@ -18,4 +19,4 @@ begin
 end
 $$;
 
-comment on function pgkeeper.dblink_schema() is 'Quoted name of the schema dblink lives in.';
+comment on function pgkeeper.dblink_schema() is 'Quoted name of the schema in which dblink is installed.';

@@ -1,5 +1,5 @@
--- Removes a witness: true if removed, false if unknown. What it kept stays there until another witness of this cluster is kept on the
--- same server, and is never read again.
+-- Removes a witness. Returns true if it was removed, and false if it is unknown. The state that it stored is
+-- never read again. It stays on that server until another witness of this cluster is registered there.
 
 create function pgkeeper.del_witness(name text) returns boolean
 language plpgsql volatile
@@ -25,7 +25,7 @@ begin
   perform from pgkeeper.cluster_state c for update;
   delete from pgkeeper.witness_info w where w.name = del_witness.name;
   insert into pgkeeper.events (epoch, node, code, sentence, details)
-    select c.epoch, del_witness.name, 'witness-removed', format('%s is no witness any more', del_witness.name),
+    select c.epoch, del_witness.name, 'witness-removed', format('%s is no longer a witness', del_witness.name),
            jsonb_build_object('version', c.version)
     from pgkeeper.cluster_state c;
   return true;

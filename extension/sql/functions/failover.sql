@@ -1,5 +1,5 @@
--- Another master, whatever it takes. Where the master takes writes that is a switchover, which loses nothing, and is asked for as one. Where it
--- is gone, a standby has no place for a request, and says where the word is given instead.
+-- Makes another node the master. On a running master this requests a switchover, which loses nothing. A
+-- standby cannot store a request, so there the error explains how to request a failover.
 
 create function pgkeeper.failover(target text, accept_data_loss boolean default false) returns bigint
 language plpgsql volatile
@@ -10,11 +10,11 @@ declare
 begin
   perform pgkeeper.check_planned_node('failover', target);
   if pg_is_in_recovery() then
-    raise exception 'failover: this server is a standby, where no request can be written'
+    raise exception 'failover: this server is a standby, so it cannot store the request'
       using errcode = 'read_only_sql_transaction',
-            hint = format('Where nobody is master and nobody will be, on any host: pgkeeper failover %s. Or in psql on that standby: the '
-                          'function failover_here of this schema, which counts as long as the session lasts. A master that answers is '
-                          'left by pgkeeper.switchover, run there.', quote_ident(target));
+            hint = format('If automatic failover is blocked, run on any host: pgkeeper failover %s. Or call the function '
+                          'failover_here on that standby, and keep the session open. If the master is running, '
+                          'use pgkeeper.switchover on the master.', quote_ident(target));
   end if;
   if accept_data_loss is null then
     raise exception 'failover: accept_data_loss must not be NULL'
@@ -30,4 +30,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.failover(text, boolean) is 'Asks the workers to make that node master: on a master that takes writes by a switchover. Returns the number of the request; see pgkeeper.requests.';
+comment on function pgkeeper.failover(text, boolean) is
+  'On a running master, requests a switchover to that node. Returns the id of the request; see pgkeeper.requests.';

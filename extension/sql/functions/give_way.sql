@@ -1,9 +1,10 @@
--- Called by whoever locks the row of cluster_state. The master's worker must write there, at times with all commits held until it has, so
--- nobody may keep it from that row for long:
---   the commit does not wait for standbys, which may be gone. It is flushed, also where the session has synchronous_commit = off: a worker that
---   is told of a new row takes the flushed position it reads next for one that has that row
---   a transaction that is left open ends with its session when it has been idle for 10 s. The worker's role may not end the sessions of superusers
--- Both hold for the transaction only. A worker's own session is left as it is: that holds votes.
+-- Every transaction that locks the row of cluster_state calls this. The master's worker must update that row,
+-- sometimes under a commit hold, so no transaction may block it for long:
+-- - The commit does not wait for standbys, which may be down. It is flushed even with synchronous_commit =
+--   off, because a notified worker assumes that the next flush position it reads includes the change.
+-- - A transaction that is idle for 10 s is terminated, because the worker's role may not terminate a
+--   superuser's session. A worker's own session is exempt, because it holds votes.
+-- Both settings last until the end of the transaction.
 
 create function pgkeeper.give_way() returns void
 language plpgsql volatile
@@ -14,10 +15,12 @@ begin
     perform set_config('synchronous_commit', 'local', true);
   end if;
   if current_setting('application_name') not like 'pgk %'
-     and pgkeeper.setting_ms('idle_in_transaction_session_timeout', 2147483647) > 10000 then -- 0 = for ever
+     -- 0 means no timeout
+     and pgkeeper.setting_ms('idle_in_transaction_session_timeout', 2147483647) > 10000 then
     perform set_config('idle_in_transaction_session_timeout', '10s', true);
   end if;
 end
 $$;
 
-comment on function pgkeeper.give_way() is 'For whoever locks the row of cluster_state: the commit waits for no standby, and a transaction that idles is ended after 10 s.';
+comment on function pgkeeper.give_way() is
+  'For transactions that lock cluster_state: the commit waits for no standby, and an idle transaction is terminated after 10 s.';

@@ -1,6 +1,7 @@
--- Keeps the text of a failing statement out of the server's log, for functions that are called with a conninfo: PostgreSQL logs the
--- statement with every error (log_min_error_statement), a password in it too. Returns what was set, for show_statement. It holds for the
--- transaction only. A role that may not set it (superuser, or the grant of deploy/grants.sql) changes nothing.
+-- Keeps the text of a failing statement out of the server log until the end of the transaction. PostgreSQL
+-- logs the statement with every error (log_min_error_statement), including the password in a conninfo.
+-- Returns the previous setting, for show_statement. Does nothing unless the role is a superuser or has the
+-- grant of deploy/grants.sql.
 
 create function pgkeeper.hide_statement() returns text
 language plpgsql volatile

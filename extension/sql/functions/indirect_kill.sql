@@ -1,4 +1,5 @@
--- Kept for old scripts, which told a worker by signal to read again. There is no signal any more: every worker listens.
+-- Kept for old scripts, which signalled a worker to reload the registry. It sends a NOTIFY instead of a
+-- signal.
 
 create function pgkeeper.indirect_kill(signal text) returns boolean
 language plpgsql volatile
@@ -9,7 +10,7 @@ declare
 begin
   if signal is null or upper(signal collate "C") not in ('SIGUSR1', 'SIGUSR2') then
     raise exception 'unknown signal %', coalesce(quote_literal(left(signal, 63)), 'NULL')
-      using errcode = 'invalid_parameter_value', hint = 'Allowed are ''SIGUSR1'' and ''SIGUSR2''; both tell every worker to read again now.';
+      using errcode = 'invalid_parameter_value', hint = 'Give ''SIGUSR1'' or ''SIGUSR2''. Both make every worker reload the registry.';
   end if;
   perform pgkeeper.refuse_on_standby('indirect_kill');
   select c.version, c.epoch into strict state from pgkeeper.cluster_state c;
@@ -18,4 +19,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.indirect_kill(text) is 'Tells all workers to read the registry again; for old scripts.';
+comment on function pgkeeper.indirect_kill(text) is
+  'Makes all workers reload the registry. Kept for old scripts.';

@@ -1,4 +1,4 @@
--- The form users of pg_keeper know, bounded by pg_keeper.keepalive_time.
+-- The signature of pg_keeper 2.0. The timeout is pg_keeper.keepalive_time.
 
 create function pgkeeper.indirect_polling(conninfo text) returns boolean
 language sql volatile

@@ -1,7 +1,7 @@
--- Does the given server answer, seen from here? True only for an answered SELECT 1; false for everything else, NULL and the
--- empty string included (libpq would take that for the server this runs on).
--- Bound: timeout_ms; before PostgreSQL 16 a connection that hangs takes up to 2 s, or timeout_ms rounded up to seconds, for each address
--- of the host name. The look-up of a host name is the resolver's own time.
+-- Returns true if the given server answers SELECT 1 from here, and false in every other case. NULL and the
+-- empty string give false too, because libpq would take them to mean the local server.
+-- The timeout is timeout_ms. Before PostgreSQL 16, a hanging connection attempt takes timeout_ms rounded up
+-- to seconds, at least 2 s, for each address of the host name. The timeout does not cover name resolution.
 
 create function pgkeeper.indirect_polling(conninfo text, timeout_ms integer) returns boolean
 language plpgsql volatile
@@ -17,7 +17,7 @@ begin
   end if;
   if coalesce(btrim(conninfo), '') <> '' then
     if conninfo like '%connect_timeout%' then
-      -- The string's own connect_timeout may be longer than we may take.
+      -- The conninfo's own connect_timeout may be longer than timeout_ms.
       bounded := coalesce(pgkeeper.conninfo_override(conninfo, 'connect_timeout', ceil(timeout_ms / 1000.0)::text), conninfo);
     end if;
     answers := coalesce(pgkeeper.ask(bounded, 'select 1::text', timeout_ms) ->> 'answer' = '1', false);

@@ -1,8 +1,10 @@
--- Sends statements whose last one gives one text, and waits for that answer until the deadline. A plain dblink()
--- would wait for a frozen server for ever. The pauses between polls grow from 1 to 20 ms.
--- The defaults of the other server and role are overridden first: a standby refuses serializable transactions,
--- and a short timeout would look like a dead server. SET LOCAL leaves nothing behind in a connection pooler.
--- SHOW is sent alone: it depends on none of them, and `pgkeeper check` sends it on replication connections, which take no SQL.
+-- Sends statements, the last of which returns one text value, and waits for that value until the deadline. A
+-- plain dblink() would wait for a hung server for ever. The poll interval grows from 1 to 20 ms.
+-- The defaults of the remote server and role are overridden first: a standby refuses serializable
+-- transactions, and a short timeout would look like a dead server. SET LOCAL leaves nothing behind in a
+-- connection pooler.
+-- SHOW is sent alone. It depends on none of these defaults, and `pgkeeper check` sends it on replication
+-- connections, which accept no SQL.
 
 create function pgkeeper.link_answer(link text, query text, deadline timestamptz) returns text
 language plpgsql volatile

@@ -8,7 +8,7 @@ as $$
 begin
   execute format('select %s.dblink_disconnect($1)', pgkeeper.dblink_schema()) using link;
 exception when others then
-  null; -- it was closed already, which is all we want
+  null; -- the connection is already closed
 end
 $$;
 

@@ -1,8 +1,7 @@
--- Opens a named dblink connection and returns its name, which nobody else can have. Who opens must close: dblink's connections
--- outlive a failed transaction.
--- dblink_connect lets a role that is not superuser connect only with a password that the other server really asks for.
--- dblink_connect_u does without; PostgreSQL grants it to nobody, so a role may use it here only when an administrator has
--- granted it that very function (see deploy/grants.sql).
+-- Opens a dblink connection under a unique name, and returns that name. The caller must close it, because
+-- dblink's connections outlive a failed transaction.
+-- For a non-superuser, dblink_connect requires password authentication. dblink_connect_u does not, so it is
+-- used if an administrator has granted it to the role (see deploy/grants.sql).
 
 create function pgkeeper.link_open(conninfo text) returns text
 language plpgsql volatile

@@ -1,6 +1,8 @@
--- The ways in which this session may reach its own server, best first, by socket and by TCP: as itself without a password (peer or
--- trust; superusers, and roles that were granted dblink_connect_u), with the user and password of the given conninfo, which hold
--- here too when it leads to a node of the same cluster, and with those of a registered node, in case the given ones are wrong.
+-- Returns conninfos for a loopback connection to this server, best first, each by socket and by TCP:
+-- - the current role without a password (peer or trust), if it is a superuser or was granted
+--   dblink_connect_u;
+-- - the user and password of the given conninfo, which are valid here if it leads to a node of this cluster;
+-- - those of a registered node, in case the given ones are wrong.
 
 create function pgkeeper.loopback_conninfos(conninfo text) returns setof text
 language plpgsql stable
@@ -32,7 +34,7 @@ begin
     there := pgkeeper.conninfo_override(there, 'port', current_setting('port'));
     there := pgkeeper.conninfo_override(there, 'target_session_attrs', 'any');
     there := pgkeeper.conninfo_override(there, 'sslmode', 'prefer');
-    -- libpq refuses these two beside sslmode=prefer. An older libpq does not know sslnegotiation.
+    -- libpq refuses these two together with sslmode=prefer. An older libpq does not know sslnegotiation.
     if there like '%sslrootcert%system%' then
       there := pgkeeper.conninfo_override(there, 'sslrootcert', '');
     end if;
@@ -49,4 +51,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.loopback_conninfos(text) is 'Connection strings by which this server may reach itself.';
+comment on function pgkeeper.loopback_conninfos(text) is
+  'Connection strings for a loopback connection to this server.';

@@ -1,6 +1,6 @@
--- The version a change of the registry gets: one more, but only once for each transaction, however many statements it has.
--- The mark is a setting of the transaction, so a rolled back savepoint takes it back together with the change.
--- Call it only with the row of cluster_state locked.
+-- Returns the version for a change of the registry. The version rises by one per transaction, however many
+-- statements it has. A transaction-local setting records the increment, so ROLLBACK TO SAVEPOINT undoes both
+-- together. The caller must have locked the row of cluster_state.
 
 create function pgkeeper.next_version(present bigint) returns bigint
 language plpgsql volatile

@@ -1,5 +1,6 @@
--- The node this server is: the setting; else, on a server that takes writes, the registered master; else the name under which it
--- streams. For display only: any session may set the setting.
+-- Returns the node name of this server: pg_keeper.node_name if it is set; otherwise the registered master on
+-- a writable server, and the application_name on a standby. Use it for display only, because any session can
+-- change the setting.
 
 create function pgkeeper.own_name() returns text
 language sql stable
@@ -11,4 +12,4 @@ as $$
                        else (select n.name from pgkeeper.node_info n where n.is_master) end)
 $$;
 
-comment on function pgkeeper.own_name() is 'Name of the node this server is, for display.';
+comment on function pgkeeper.own_name() is 'Node name of this server, for display.';

@@ -1,5 +1,6 @@
--- Where this server is in the WAL. A master: its insert position, nothing behind. A standby: what it has replayed, and how far that is
--- behind what it has received. A standby's timeline is the newest of what it streams, must recover to, or has checkpointed.
+-- Returns this server's WAL position. A master reports its current position and no lag. A standby reports its
+-- replay position, and how far that is behind the received WAL. A standby's timeline is the newest among its
+-- stream, its minimum recovery point and its last checkpoint.
 
 create function pgkeeper.own_position(out timeline integer, out lsn pg_lsn, out lag_bytes bigint)
 language plpgsql volatile

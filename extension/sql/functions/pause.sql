@@ -1,4 +1,5 @@
--- Nobody is promoted or fenced by itself until resume. In force for a master once the row that says so is on a majority.
+-- Suspends automatic promotion and fencing until resume. The pause takes effect for the master once a
+-- majority has stored it.
 
 create function pgkeeper.pause() returns boolean
 language plpgsql volatile
@@ -14,7 +15,7 @@ begin
   if done is not null then
     return done::boolean;
   end if;
-  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
   select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
   if state.master is null then
     raise exception 'pause: no node is registered, so there is nothing to pause'
@@ -26,9 +27,10 @@ begin
   end if;
   update pgkeeper.cluster_plan c set pause = 'on';
   insert into pgkeeper.events (epoch, node, code, sentence)
-    values (state.epoch, state.master, 'paused', 'the cluster was paused: nobody is promoted or fenced by itself');
+    values (state.epoch, state.master, 'paused', 'the cluster was paused: no node is promoted or fenced automatically');
   return true;
 end
 $$;
 
-comment on function pgkeeper.pause() is 'Pauses the cluster: nobody is promoted or fenced by itself. False if it was paused.';
+comment on function pgkeeper.pause() is
+  'Pauses the cluster: no node is promoted or fenced automatically. Returns false if it was already paused.';

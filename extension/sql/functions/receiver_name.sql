@@ -1,6 +1,6 @@
--- The name a standby streams under, from pg_stat_wal_receiver.conninfo. There values stand without quotes, one blank before each
--- keyword, always in the same order, so that a name may hold blanks and "=". Without application_name the fallback is sent
--- (cluster_name, else "walreceiver").
+-- Extracts a standby's application_name from pg_stat_wal_receiver.conninfo. That column has unquoted values
+-- and a fixed keyword order, and a name may contain spaces and "=". Without an application_name, the standby
+-- sends the fallback: cluster_name, or "walreceiver".
 
 create function pgkeeper.receiver_name(receiver_conninfo text) returns text
 language sql immutable

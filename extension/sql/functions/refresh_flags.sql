@@ -1,7 +1,8 @@
--- is_sync and is_nextmaster by the original's rule: every registered standby named in the wished synchronous_standby_names (names
--- compared ignoring case) is is_sync; the first of them is the preferred next master, else the standby with the lowest seqno.
--- Whether that node is alive is the master's worker's business, which may prefer another one. "*" names every node.
--- Two updates, because the index allows no two next masters even within one statement.
+-- Sets is_sync and is_nextmaster by the rule of pg_keeper 2.0. A standby is_sync if the configured
+-- synchronous_standby_names lists it; case is ignored, and "*" matches every node. The first of those is the
+-- preferred next master. If there is none, it is the standby with the lowest seqno.
+-- This function does not know which nodes are alive, so the master's worker may prefer another node.
+-- It takes two updates, because the unique index forbids two next masters even within one statement.
 
 create function pgkeeper.refresh_flags() returns void
 language plpgsql volatile
@@ -30,4 +31,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.refresh_flags() is 'Sets is_sync and is_nextmaster of all nodes from the wished synchronous_standby_names.';
+comment on function pgkeeper.refresh_flags() is
+  'Sets is_sync and is_nextmaster of all nodes from the configured synchronous_standby_names.';

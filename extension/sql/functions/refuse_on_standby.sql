@@ -1,4 +1,5 @@
--- Raises an error on a standby that says where to go instead.
+-- Raises an error on a standby, and names the master. The pgkeeper command recognises this message by its
+-- ending.
 
 create function pgkeeper.refuse_on_standby(what text) returns void
 language plpgsql stable

@@ -1,6 +1,7 @@
--- node_info and witness_info in the shape of cluster_state.voters. The database is where a vote is taken; add_node makes sure that
--- every node is reached in the database the registry lives in. What is planned is there only where something is: maintenance and
--- priority of a node, the pause in every node, the open request in that of the master.
+-- Returns node_info and witness_info in the format of cluster_state.voters. "database" is where the vote is
+-- taken; add_node ensures that it is the registry's database on every node.
+-- These keys appear only when set: maintenance and priority in their node, pause in every node, and the open
+-- request in the master.
 
 create function pgkeeper.registry_json() returns jsonb
 language sql stable
@@ -26,4 +27,5 @@ as $$
         from pgkeeper.witness_info w) v
 $$;
 
-comment on function pgkeeper.registry_json() is 'node_info and witness_info in the shape of cluster_state.voters, with what is planned for them.';
+comment on function pgkeeper.registry_json() is
+  'node_info and witness_info in the format of cluster_state.voters, with maintenance, priority, pause and the open request.';

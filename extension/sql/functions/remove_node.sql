@@ -1,5 +1,5 @@
--- Takes a node out of the registry; the two forms of del_node find it. The server itself runs on, its worker stops managing it.
--- Order of locks as in add_node.
+-- Implements both forms of del_node. The node's server keeps running, and its worker stops managing it. The
+-- lock order is that of add_node.
 
 create function pgkeeper.remove_node(wanted_name text, wanted_seqno integer) returns boolean
 language plpgsql volatile
@@ -20,7 +20,8 @@ begin
       using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';
   end if;
   lock table pgkeeper.node_info in share update exclusive mode;
-  -- Before any row is locked: the commit of a transaction that has locked one waits for standbys, which may be gone for long.
+  -- Check this before locking a row. After a row lock the commit waits for standbys, which may be down for
+  -- long.
   if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
     return false;
   end if;
@@ -30,11 +31,11 @@ begin
     for update;
   if not found then
     return false;
-  -- Whom the workers keep counts as well: is_master may be wrong, by a hand that was let through.
+  -- Check cluster_state too, because a forced manual edit may have left is_master wrong.
   elsif node.is_master or node.name = (select c.master from pgkeeper.cluster_state c) then
     raise exception 'node "%" is the master and cannot be removed', node.name
       using errcode = 'object_not_in_prerequisite_state',
-            hint = 'Make another node master first; to give up the registry altogether: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
+            hint = 'Make another node master first; to remove the whole registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
   end if;
   delete from pgkeeper.node_info n where n.seqno = node.seqno;
   delete from pgkeeper.node_state s where s.name = node.name;
@@ -48,4 +49,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.remove_node(text, integer) is 'Takes a node out of the registry; use del_node.';
+comment on function pgkeeper.remove_node(text, integer) is
+  'Removes a node from the registry. Internal: use del_node.';

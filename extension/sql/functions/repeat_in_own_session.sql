@@ -25,7 +25,7 @@ begin
       exit when current_user = pgkeeper.link_answer(link, 'set default_transaction_read_only = off; select current_user::text',
                                                     clock_timestamp() + interval '2 s');
     exception when others then
-      null; -- try the next way
+      null; -- try the next conninfo
     end;
     perform pgkeeper.link_close(link);
     link := null;

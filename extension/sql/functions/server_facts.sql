@@ -1,5 +1,6 @@
--- What add_node and add_witness have to know of a server: asked over dblink, as a worker will later. "same_server" is proof that it is the
--- server this session runs on, not a copy with the same identifier: it sees an advisory lock with a random key held by this backend.
+-- Collects what add_node and add_witness must know about a server. It connects through dblink, as a worker
+-- will later. "same_server" proves that it is this session's server, and not a copy with the same system
+-- identifier: the remote session sees an advisory lock with a random key that this backend holds.
 
 create function pgkeeper.server_facts(conninfo text) returns jsonb
 language plpgsql volatile
@@ -42,17 +43,18 @@ begin
   if answer ? 'refused' then
     raise exception 'the server refuses the connection: %', answer ->> 'failure'
       using errcode = 'connection_failure',
-            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must let every node in.';
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must accept connections from every node.';
   elsif answer ? 'failure' then
     raise exception 'the server does not answer: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
   elsif (answer ->> 'answer')::jsonb -> 'by_gss' = 'true' then
     raise exception 'the server authenticates this conninfo by GSS, which the workers do not support'
-      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, let this user in by scram-sha-256 or cert.';
+      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, use scram-sha-256 or cert for this user.';
   end if;
   return (answer ->> 'answer')::jsonb;
 end
 $$;
 
-comment on function pgkeeper.server_facts(text) is 'What add_node and add_witness have to know of a server.';
+comment on function pgkeeper.server_facts(text) is
+  'The facts about a server that add_node and add_witness check.';

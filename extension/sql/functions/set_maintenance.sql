@@ -1,5 +1,5 @@
--- A node in maintenance is no candidate, and its worker leaves its server as it is. The master is refused, and the last candidate too unless
--- that is accepted by name.
+-- Begins or ends a node's maintenance. Such a node is never promoted, and its worker leaves its server alone.
+-- The master is refused. So is the last candidate, unless accept_no_candidate is true.
 
 create function pgkeeper.set_maintenance(node text, "on" boolean, accept_no_candidate boolean default false) returns boolean
 language plpgsql volatile
@@ -20,7 +20,7 @@ begin
     raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end
       using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
   end if;
-  perform pgkeeper.give_way(); -- before the lock: what returns without a change commits as well
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
   select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
   if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
     return false;
@@ -34,17 +34,17 @@ begin
             hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
                                      where p.maintenance and not n.is_master and n.name <> node)
                         then 'End the maintenance of another node first. ' else '' end
-                   || format('To go on though nobody could replace the master meanwhile: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
   end if;
   insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
     on conflict (name) do update set maintenance = excluded.maintenance;
   insert into pgkeeper.events (epoch, node, code, sentence)
     values (epoch, node, case when "on" then 'maintenance-begun' else 'maintenance-ended' end,
-            case when "on" then format('%s is in maintenance: no candidate, its server is left as it is', node)
-                 else format('maintenance of %s is over', node) end);
+            case when "on" then format('%s is in maintenance: it will not be promoted, and its worker leaves its server alone', node)
+                 else format('maintenance of %s has ended', node) end);
   return true;
 end
 $$;
 
 comment on function pgkeeper.set_maintenance(text, boolean, boolean) is
-  'Puts a node into maintenance, or ends it: no candidate, and its worker leaves its server alone. False if it was so already.';
+  'Begins or ends the maintenance of a node: it is not promoted, and its worker leaves its server alone. Returns false if nothing changed.';

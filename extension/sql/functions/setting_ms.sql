@@ -1,6 +1,7 @@
--- A duration from a setting that no library has declared: '250us', '500ms', '5s', '1min', '1h', '1d', a bare number is seconds,
--- as the worker reads it.
--- A value that cannot be read gives the fallback: a probe must not fail because of a typing error; `pgkeeper check` reports it.
+-- Parses a duration in a custom setting as the worker does: '250us', '500ms', '5s', '1min', '1h' or '1d'. A
+-- bare number means seconds.
+-- An invalid value gives the fallback, because a typing error must not make a probe fail. `pgkeeper check`
+-- reports it.
 
 create function pgkeeper.setting_ms(setting text, fallback_ms integer) returns integer
 language plpgsql stable
@@ -15,4 +16,4 @@ begin
 end
 $$;
 
-comment on function pgkeeper.setting_ms(text, integer) is 'The duration a setting holds, in milliseconds.';
+comment on function pgkeeper.setting_ms(text, integer) is 'The value of a duration setting, in milliseconds.';

@@ -1,5 +1,5 @@
--- The number and the unit in a setting that no library has declared, read as PostgreSQL reads its own: an
--- integer may be hexadecimal or octal. Both are NULL if the setting is missing, negative or not a number.
+-- Splits a custom setting into number and unit, by PostgreSQL's rules: an integer may be hexadecimal or
+-- octal. Both are NULL if the setting is missing, negative or not a number.
 
 create function pgkeeper.setting_quantity(setting text, out amount numeric, out unit text)
 language plpgsql stable
@@ -22,4 +22,4 @@ begin
 end
 $$;
 
-comment on function pgkeeper.setting_quantity(text) is 'The number and the unit that a setting holds.';
+comment on function pgkeeper.setting_quantity(text) is 'The number and the unit of a setting.';

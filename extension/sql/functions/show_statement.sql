@@ -1,4 +1,4 @@
--- Ends hide_statement, so that what else the transaction does is logged as ever.
+-- Undoes hide_statement, so that the rest of the transaction is logged as usual.
 
 create function pgkeeper.show_statement(before text) returns void
 language plpgsql volatile
@@ -11,4 +11,5 @@ begin
 end
 $$;
 
-comment on function pgkeeper.show_statement(text) is 'Ends hide_statement, with what that returned.';
+comment on function pgkeeper.show_statement(text) is
+  'Undoes hide_statement. Pass the value that it returned.';

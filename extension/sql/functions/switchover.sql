@@ -1,6 +1,6 @@
--- Asks the master's worker to hand over to another node. What can be seen from here is checked at once, with nothing stored of a refused
--- request; the rest is the worker's business, and pgkeeper.requests shows what became of it. Order of locks: the row of cluster_state
--- first, so two requests never pass each other.
+-- Requests a switchover from the master's worker. This function checks what it can see from SQL, and stores
+-- nothing if it refuses. The worker checks the rest, and records the outcome in pgkeeper.requests.
+-- The row of cluster_state is locked first, which serialises concurrent requests.
 
 create function pgkeeper.switchover(target text default null) returns bigint
 language plpgsql volatile
@@ -19,7 +19,7 @@ begin
   end if;
   if target is not null and pgkeeper.check_planned_node('switchover', target) then
     raise exception 'switchover: "%" is the master already', target
-      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or nobody: then the best one is taken.';
+      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or omit the target to use the best one.';
   end if;
   select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
   if state.master is null then
@@ -32,15 +32,15 @@ begin
   select r.id, r.kind, r.state into other from pgkeeper.requests r where r.state in ('asked', 'running', 'handing-over');
   if found then
     raise exception 'switchover: another % is under way (request %, %)', other.kind, other.id, other.state
-      using errcode = 'object_not_in_prerequisite_state', hint = 'One at a time; pgkeeper.requests shows what becomes of it.';
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Wait until that request has ended; pgkeeper.requests shows what becomes of it.';
   end if;
   if target is null and (select c.pause <> 'off' from pgkeeper.cluster_plan c) then
-    raise exception 'switchover: the cluster is paused, so no target is chosen by itself'
+    raise exception 'switchover: the cluster is paused, so no target is chosen automatically'
       using errcode = 'object_not_in_prerequisite_state', hint = 'Name the target, or SELECT pgkeeper.resume() first.';
   end if;
   if not pgkeeper.worker_beside(state.master) then
-    raise exception 'switchover: no worker is seen beside the master "%"', state.master
-      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it is the one who hands over.';
+    raise exception 'switchover: the worker of the master "%" is not connected', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it carries out the switchover.';
   end if;
   insert into pgkeeper.requests (kind, target, epoch) values ('switchover', switchover.target, state.epoch) returning id into asked;
   return asked;
@@ -48,4 +48,4 @@ end
 $$;
 
 comment on function pgkeeper.switchover(text) is
-  'Asks the workers to make another node master: the named one, or the best. Returns the number of the request; see pgkeeper.requests.';
+  'Requests a switchover to the named node, or to the best standby. Returns the id of the request; see pgkeeper.requests.';

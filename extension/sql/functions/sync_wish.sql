@@ -1,5 +1,5 @@
--- What the user wants synchronous_standby_names to be: as the master's worker understood it, else what the server has. The
--- worker's own override, the name nobody has, is not a wish.
+-- Returns the configured synchronous_standby_names: the value that the master's worker recorded, or else this
+-- server's setting. The worker's commit hold (pgkeeper_hold) does not count as configured.
 
 create function pgkeeper.sync_wish() returns text
 language sql stable
@@ -10,4 +10,4 @@ as $$
                        else current_setting('synchronous_standby_names') end)
 $$;
 
-comment on function pgkeeper.sync_wish() is 'The wished synchronous_standby_names.';
+comment on function pgkeeper.sync_wish() is 'The configured synchronous_standby_names.';

@@ -1,4 +1,4 @@
--- Which version of the objects is installed, whichever way they came.
+-- Returns the version of the installed objects, whether they came from the extension or from migrations.
 
 create function pgkeeper.version() returns text
 language sql immutable parallel safe

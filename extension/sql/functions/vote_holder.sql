@@ -1,5 +1,6 @@
--- Who holds this server's vote: the advisory lock whose key is the system identifier. The node's name if a worker holds it.
--- Any role can take the lock under any name, so a session of another role than a worker's is shown by its process and role.
+-- Returns the holder of this server's vote, the advisory lock whose key is the system identifier. A worker is
+-- shown by its node name. Any role can take the lock under any application_name, so a session of another role
+-- is shown by its pid and role.
 
 create function pgkeeper.vote_holder() returns text
 language sql volatile

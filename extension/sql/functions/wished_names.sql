@@ -1,5 +1,5 @@
--- The names in a synchronous_standby_names, in order: plain list, N (a, b), FIRST N (a, b), ANY N (a, b), quoted names. The
--- server has checked the grammar already; here only the names are picked out.
+-- Extracts the names from a synchronous_standby_names value, in order. It accepts a plain list, N (a, b),
+-- FIRST N (a, b), ANY N (a, b) and quoted names. The server has already checked the syntax.
 
 create function pgkeeper.wished_names(setting text) returns table (place bigint, name text)
 language sql immutable

@@ -1,4 +1,4 @@
--- One row: what was planned for the whole cluster. Copied into cluster_state.nodes like node_plan.
+-- One row with the cluster's pause state. Like node_plan, it is copied into cluster_state.nodes.
 
 create table pgkeeper.cluster_plan (
   only_row boolean not null default true,
@@ -11,4 +11,5 @@ create table pgkeeper.cluster_plan (
 insert into pgkeeper.cluster_plan default values;
 
 comment on table pgkeeper.cluster_plan is 'One row: is the cluster paused? Change it through pgkeeper.pause and pgkeeper.resume.';
-comment on column pgkeeper.cluster_plan.pause is 'off; on = nobody is promoted or fenced by itself; ending = resume was asked for, the master''s worker ends the pause.';
+comment on column pgkeeper.cluster_plan.pause is
+  'off; on: no node is promoted or fenced automatically; ending: resume was requested, and the master''s worker will end the pause.';

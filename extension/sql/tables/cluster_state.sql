@@ -1,5 +1,6 @@
--- The facts an election needs, in one row. A standby reads this row while it decides, so nothing may ever lock the table
--- exclusively: no truncation by vacuum, and no migration may alter it (put new facts elsewhere).
+-- Everything that an election needs, in one row. A standby reads this row during an election, so nothing may
+-- ever lock the table exclusively. Vacuum must not truncate it, and no migration may alter it: put new data
+-- in another table.
 
 create table pgkeeper.cluster_state (
   only_row          boolean     not null default true,
@@ -22,17 +23,29 @@ create table pgkeeper.cluster_state (
 
 insert into pgkeeper.cluster_state default values;
 
-comment on table pgkeeper.cluster_state is 'One row: who is master, who votes, who must have every commit. Written by triggers and by the master''s worker.';
-comment on column pgkeeper.cluster_state.epoch is '+1 at every change of master.';
-comment on column pgkeeper.cluster_state.version is '+1 for every transaction that changes the registry; never goes back.';
-comment on column pgkeeper.cluster_state.promotion_id is 'Fresh with every promotion: tells two promotions from the same point apart.';
-comment on column pgkeeper.cluster_state.promotions is 'The promotion behind each timeline of this history, oldest first: [{"timeline","id"}].';
+comment on table pgkeeper.cluster_state is
+  'One row: the master, the voters and the synchronous set. Written by triggers and by the master''s worker.';
+comment on column pgkeeper.cluster_state.epoch is
+  'Rises with every election of a master. It can skip values.';
+comment on column pgkeeper.cluster_state.version is
+  'Rises by one with every transaction that changes the registry.';
+comment on column pgkeeper.cluster_state.promotion_id is
+  'New with every promotion. Distinguishes two promotions from the same WAL position.';
+comment on column pgkeeper.cluster_state.promotions is
+  'The promotion that started each timeline, oldest first: [{"timeline","id"}].';
 comment on column pgkeeper.cluster_state.system_identifier is 'System identifier of the cluster, set by the first add_node.';
 comment on column pgkeeper.cluster_state.master is 'Name of the master of this epoch.';
-comment on column pgkeeper.cluster_state.sync_wish is 'The user''s synchronous_standby_names as understood by the worker.';
-comment on column pgkeeper.cluster_state.sync_members is 'R: the nodes of which sync_needed have every acknowledged commit.';
-comment on column pgkeeper.cluster_state.sync_needed is 'k of R; 0 while degraded or off.';
-comment on column pgkeeper.cluster_state.sync_wished is 'k of the wish; 0 = synchronous replication is off by wish.';
-comment on column pgkeeper.cluster_state.voters is 'Voters in force: [{"name","kind","conninfo","database","seqno"}]; changed one at a time by the master''s worker.';
-comment on column pgkeeper.cluster_state.nodes is 'Copy of node_info in the same shape as voters, kept by a trigger: the wish.';
-comment on column pgkeeper.cluster_state.changed_at is 'Time of the last change, by the clock of the master of that time.';
+comment on column pgkeeper.cluster_state.sync_wish is
+  'The configured synchronous_standby_names, as read by the master''s worker.';
+comment on column pgkeeper.cluster_state.sync_members is
+  'The synchronous set: every acknowledged commit is on at least sync_needed of these nodes.';
+comment on column pgkeeper.cluster_state.sync_needed is
+  'How many of sync_members have each acknowledged commit; 0 while synchronous replication is degraded or off.';
+comment on column pgkeeper.cluster_state.sync_wished is
+  'The configured number of synchronous standbys; 0 if synchronous replication is off.';
+comment on column pgkeeper.cluster_state.voters is
+  'The current voters: [{"name","kind","conninfo","database","seqno"}]. The master''s worker changes them one at a time.';
+comment on column pgkeeper.cluster_state.nodes is
+  'The registered nodes and witnesses, in the format of voters. Maintained by a trigger.';
+comment on column pgkeeper.cluster_state.changed_at is
+  'Time of the last change, by the clock of the master that made it.';

@@ -1,4 +1,5 @@
--- What was planned for single nodes. Copied into cluster_state.nodes with node_info, so every worker sees it in the row it decides by.
+-- Maintenance and priority of each node. They are copied into cluster_state.nodes with node_info, because the
+-- workers base their decisions on cluster_state.
 
 create table pgkeeper.node_plan (
   name        text    not null,
@@ -10,5 +11,6 @@ create table pgkeeper.node_plan (
 
 comment on table pgkeeper.node_plan is 'Maintenance and priority of nodes. Change it through pgkeeper.set_maintenance and pgkeeper.set_priority.';
 comment on column pgkeeper.node_plan.name is 'Name of the node.';
-comment on column pgkeeper.node_plan.maintenance is 'No candidate, and its worker neither starts nor rejoins its server.';
-comment on column pgkeeper.node_plan.priority is 'In place of pg_keeper.priority of that server; NULL = the setting counts.';
+comment on column pgkeeper.node_plan.maintenance is
+  'If true, the node is not promoted, and its worker neither starts nor rejoins its server.';
+comment on column pgkeeper.node_plan.priority is 'Overrides pg_keeper.priority of that server, unless NULL.';

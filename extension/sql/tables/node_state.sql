@@ -1,4 +1,5 @@
--- The last known state of each worker, written through the master, so that every node can say since when it holds.
+-- The last known state of each worker. It is written on the master, so that every node can show when a state
+-- began.
 
 create table pgkeeper.node_state (
   name        text        not null,

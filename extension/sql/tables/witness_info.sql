@@ -1,4 +1,5 @@
--- Witnesses: voters without data. The wish; the voters in force are in cluster_state. Numbered together with the nodes.
+-- The registered witnesses: voters without data. The current voters are in cluster_state. Witnesses and nodes
+-- share one seqno sequence.
 
 create table pgkeeper.witness_info (
   seqno             integer not null default nextval('pgkeeper.node_info_seqno_seq'),
@@ -16,11 +17,18 @@ create table pgkeeper.witness_info (
 );
 
 comment on table pgkeeper.witness_info is 'The witnesses of the cluster. Change it through pgkeeper.add_witness and pgkeeper.del_witness.';
-comment on column pgkeeper.witness_info.seqno is 'Order of registration, in one row of numbers with the nodes.';
-comment on column pgkeeper.witness_info.name is 'Name of the witness; no node has the same.';
-comment on column pgkeeper.witness_info.conninfo is 'libpq connection string to the witness, for workers; may hold a password.';
-comment on column pgkeeper.witness_info.database is 'Database in which its vote is taken and its row is kept.';
-comment on column pgkeeper.witness_info.token is 'Fresh with each add_witness: rows that were kept there before are never read again.';
-comment on column pgkeeper.witness_info.system_identifier is 'System identifier of the server that was added; on another one the vote is void.';
-comment on column pgkeeper.witness_info.timeline is 'Its timeline when it was added; on another one the vote is void.';
-comment on column pgkeeper.witness_info.address is 'Its address and port as it sees them itself; under another one the vote is void. Empty for a local socket.';
+comment on column pgkeeper.witness_info.seqno is
+  'Order of registration, from the same sequence as node_info.seqno.';
+comment on column pgkeeper.witness_info.name is 'Name of the witness; unique among nodes and witnesses.';
+comment on column pgkeeper.witness_info.conninfo is
+  'libpq connection string by which the workers reach the witness. It may contain a password.';
+comment on column pgkeeper.witness_info.database is
+  'Database that holds its vote and its copy of the cluster state.';
+comment on column pgkeeper.witness_info.token is
+  'New with each add_witness, so that state stored there earlier is never read again.';
+comment on column pgkeeper.witness_info.system_identifier is
+  'System identifier at registration. If it changes, the vote does not count.';
+comment on column pgkeeper.witness_info.timeline is
+  'Timeline at registration. If it changes, the vote does not count.';
+comment on column pgkeeper.witness_info.address is
+  'Address and port as the witness itself reports them; empty for a local socket. If they change, the vote does not count.';

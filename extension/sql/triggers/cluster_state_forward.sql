@@ -1,7 +1,10 @@
--- cluster_state only moves forward: epoch and version never fall, and a change raises the version by one if the writer has not.
--- However the row came to be locked, by a function or by hand, its transaction gives way to the worker that must write here.
--- A promoted server takes no change of people before the row of its epoch, whoever has promoted it. It may lack rows that others have; with versions
--- of its own it would pass for having them, and bring voters of before back. A registry without a master, or of another cluster, is open.
+-- Epoch and version of cluster_state never decrease. A change raises the version by one, unless the writer
+-- has raised it.
+-- Every transaction that updates the row, also a manual one, calls give_way so that it cannot block the
+-- master's worker for long.
+-- A promoted server refuses an operator's changes until its new epoch is written, whoever promoted it. It may
+-- lack versions that other nodes have. Its own versions would hide that, and could bring back former voters.
+-- This does not apply to a registry that has no master or belongs to another cluster.
 
 create function pgkeeper.cluster_state_forward() returns trigger
 language plpgsql
@@ -21,13 +24,14 @@ begin
     raise exception 'this server was promoted, and is not the master yet'
       using errcode = 'object_not_in_prerequisite_state',
             detail = 'The registry can be changed when a worker has written the new epoch here.',
-            hint = 'Try again in a moment. If it stays so, see pgkeeper status for who is master. On a server that has left its cluster for good, '
-                   'in this session: SET pg_keeper.edit_promoted = on.';
+            hint = 'Try again in a moment. If the error persists, find the master with pgkeeper status. If this server has left its cluster permanently, '
+                   'run in this session: SET pg_keeper.edit_promoted = on.';
   end if;
   if new.version = old.version and new is distinct from old then
     new.version := pgkeeper.next_version(old.version);
   elsif new.version > old.version then
-    perform pgkeeper.next_version(old.version); -- the writer has raised it; the rest of the transaction need not
+    -- The writer has raised the version. Record that, so that this transaction does not raise it again.
+    perform pgkeeper.next_version(old.version);
   end if;
   new.changed_at := clock_timestamp();
   perform pgkeeper.give_way();
@@ -35,7 +39,8 @@ begin
 end
 $$;
 
-comment on function pgkeeper.cluster_state_forward() is 'Keeps epoch and version of cluster_state from falling, and raises the version.';
+comment on function pgkeeper.cluster_state_forward() is
+  'Keeps epoch and version of cluster_state from decreasing, and raises the version.';
 
 create trigger forward before update on pgkeeper.cluster_state
   for each row execute function pgkeeper.cluster_state_forward();

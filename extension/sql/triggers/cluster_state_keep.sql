@@ -1,4 +1,4 @@
--- The one row of cluster_state stays.
+-- Protects the only row of cluster_state from deletion.
 
 create function pgkeeper.cluster_state_keep() returns trigger
 language plpgsql
@@ -15,4 +15,4 @@ comment on function pgkeeper.cluster_state_keep() is 'Refuses to empty cluster_s
 create trigger keep before delete or truncate on pgkeeper.cluster_state
   for each statement execute function pgkeeper.cluster_state_keep();
 
-comment on trigger keep on pgkeeper.cluster_state is 'The one row stays.';
+comment on trigger keep on pgkeeper.cluster_state is 'Refuses DELETE and TRUNCATE.';

@@ -1,5 +1,6 @@
--- Every change of node_info, by function or by hand: refused, or copied into cluster_state, version raised once for the transaction, workers told.
--- The row is locked first and read then, so that two transactions never compute from the same version.
+-- Handles every change of node_info, by a function or manual. It either refuses the change, or copies it into
+-- cluster_state, which raises the version once per transaction and notifies the workers.
+-- The row is locked before it is read, so two transactions never start from the same version.
 
 create function pgkeeper.node_info_changed() returns trigger
 language plpgsql
@@ -8,7 +9,7 @@ as $$
 begin
   if tg_table_name in ('node_info', 'witness_info') then
     perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
-    -- Only a changed conninfo is judged: rows that an earlier release has stored must stay usable and restorable.
+    -- Check only a changed conninfo: rows stored by an earlier release must stay usable and restorable.
     if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
       perform pgkeeper.check_conninfo(new.name, new.conninfo);
     end if;

@@ -1,4 +1,5 @@
--- As for node_info: what is planned for a node is part of cluster_state.nodes.
+-- A node's maintenance and priority are part of cluster_state.nodes, so a change is handled like one of
+-- node_info.
 
 create trigger changed after insert or update or delete on pgkeeper.node_plan
   for each row execute function pgkeeper.node_info_changed();

@@ -1,4 +1,4 @@
--- As for node_info: copied into cluster_state, version raised once for the transaction, workers told.
+-- A change is handled like one of node_info: it is copied into cluster_state, and the workers are notified.
 
 create trigger changed after insert or delete or update on pgkeeper.witness_info
   for each row execute function pgkeeper.node_info_changed();

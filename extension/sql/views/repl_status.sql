@@ -1,19 +1,20 @@
--- How far replication is behind. On the master one row per node, on a standby its own row from what it knows.
---   state            master; else how WAL gets there: streaming, catchup and so on as pg_stat_replication (on the standby itself
---                    pg_stat_wal_receiver) has it; disconnected
---   replication_lag  bytes that the master has written and the standby has not flushed; on the standby itself: of which it has been told
---   apply_lag        bytes that the standby has and has not replayed
---   time_lag         how old the newest is that was replayed; 0 when nothing is behind, so it does not grow while the master is idle. The
---                    master knows it of the last WAL that was replayed; of a replay that stands still only the standby itself knows that
---                    it grows. On a standby without a stream: the time since the last transaction that it has replayed
--- What is not known is NULL. A reader needs pg_monitor.
+-- Replication lag. The master shows one row per node, and a standby only its own row. Unknown values are
+-- NULL. A reader needs pg_monitor.
+-- - state: "master", "disconnected", or the state in pg_stat_replication (on a standby:
+--   pg_stat_wal_receiver).
+-- - replication_lag: bytes that the master has written and the standby has not flushed. A standby counts only
+--   up to the last position that the master reported to it.
+-- - apply_lag: bytes that the standby has received and not replayed.
+-- - time_lag: age of the last replayed WAL. It is 0 without lag, so it does not grow while the master is
+--   idle. If replay stalls, it grows only on the standby itself. On a standby that is not streaming, it is
+--   the time since the last replayed transaction.
 
 create view pgkeeper.repl_status as
   select n.name,
          case when here.standby then coalesce(receiver.status, 'disconnected')
               when n.name = here.name then 'master'
               else coalesce(sender.state, 'disconnected') end as state,
-         -- greatest() leaves NULL out, so what is not known is asked for first.
+         -- greatest() ignores NULL, so test for unknown values first.
          case when here.standby and receiver.latest_end_lsn is not null
               then greatest(pg_catalog.pg_wal_lsn_diff(receiver.latest_end_lsn, here.received), 0)::bigint
               when here.standby then null
@@ -48,4 +49,5 @@ create view pgkeeper.repl_status as
   where not here.standby or n.name = here.name
   order by n.seqno;
 
-comment on view pgkeeper.repl_status is 'How far each standby is behind, in bytes not received, bytes not replayed, and time.';
+comment on view pgkeeper.repl_status is
+  'The lag of each standby: bytes not flushed, bytes not replayed, and time.';

@@ -1,11 +1,13 @@
--- The cluster as this server knows it, without asking anybody, so it works on an isolated standby too. What this server cannot know is NULL.
---   state      what the node's worker says of itself in the application_name of its session here ('pgk STATE NAME', cut at 63
---              bytes), if its role is a worker's; no session: unreachable, seen from here
---   timeline, lsn, lag_bytes   this server: measured now; on the master also its streaming standbys (replayed position)
---   since      since when the state holds, if it is the one last reported to the master
---   lease      whose worker holds this server's vote; for this server's row only
--- Of a witness only the name is known here; whether it answers, and who holds its vote, is what `pgkeeper status` asks it.
--- A reader needs pg_monitor: without it the sessions of others look empty and every node unreachable. All grants: docs/monitoring.md.
+-- The cluster as this server sees it. The view contacts no other server, so it works on an isolated standby
+-- too. Unknown values are NULL.
+-- - state: from the application_name of the worker's session on this server ('pgk STATE NAME', truncated to
+--   63 bytes), if the session has a worker's role. Without such a session: "unreachable".
+-- - timeline, lsn, lag_bytes: current values of this server. The master also shows the replay position of its
+--   streaming standbys.
+-- - since: when the state began, if it is the state last reported to the master.
+-- - lease: the node whose worker holds this server's vote. Only in this server's row.
+-- For a witness only the name is known. `pgkeeper status` connects to it, and shows who holds its vote.
+-- A reader needs pg_monitor, or every node looks unreachable. docs/monitoring.md lists all grants.
 
 create view pgkeeper.status as
   select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
@@ -47,4 +49,5 @@ create view pgkeeper.status as
   from pgkeeper.witness_info w) s
   order by s.seqno;
 
-comment on view pgkeeper.status is 'The cluster as this server knows it, one row per node and witness; asks nobody.';
+comment on view pgkeeper.status is
+  'The cluster as this server sees it, one row per node and witness. Contacts no other server.';
