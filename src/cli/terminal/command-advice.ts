@@ -3,13 +3,13 @@
  * so that the functions need not know who calls them. It does no I/O.
  */
 
-type Said = (values: readonly string[], named: ReadonlyMap<string, string>) => readonly string[];
+type ArgumentsOf = (values: readonly string[], named: ReadonlyMap<string, string>) => readonly string[];
 
-const none: Said = () => [];
-const positional: Said = (values) => values;
+const none: ArgumentsOf = () => [];
+const positional: ArgumentsOf = (values) => values;
 
 /** For each SQL function: the matching command, and how to derive its arguments. */
-const commands: Readonly<Record<string, readonly [command: string, argumentsOf: Said]>> = {
+const commands: Readonly<Record<string, readonly [command: string, argumentsOf: ArgumentsOf]>> = {
   add_node: ['add-node', () => ['NAME', 'CONNINFO']],
   add_witness: ['add-witness', () => ['NAME', 'CONNINFO']],
   del_node: ['del-node', positional],
@@ -34,7 +34,7 @@ const names = Object.keys(commands).join('|');
 const calls = new RegExp(`(?:select )?\\bpgkeeper\\.(${names})\\(((?:'(?:[^']|'')*'|[^()'])*)\\);?`, 'gi');
 const mentions = new RegExp(`\\bpgkeeper\\.(${names})\\b(?!\\()`, 'g');
 /** Matches the prefix that names the refusing function, as in `set_maintenance: ...`. */
-const speaker = new RegExp(`^(${names}): `);
+const prefix = new RegExp(`^(${names}): `);
 /** Matches a function name that begins a sentence, as in `add_node writes, and ...`. */
 const subject = new RegExp(`^(${names})(?= (?:writes|works)\\b)`);
 
@@ -77,10 +77,10 @@ function commandOf(name: string, list: string): string {
 /** Rewrites a message, detail or hint of the registry's functions for a user of the command line. */
 export function asCommandAdvice(text: string): string {
   const command = (name: string) => commands[name]?.[0] ?? name;
-  const said = text
-    .replace(speaker, (_, name: string) => `${command(name)}: `)
+  const rewritten = text
+    .replace(prefix, (_, name: string) => `${command(name)}: `)
     .replace(subject, (_, name: string) => `pgkeeper ${command(name)}`)
     .replace(calls, (_, name: string, list: string) => commandOf(name, list))
     .replace(mentions, (_, name: string) => `pgkeeper ${command(name)}`);
-  return phrases.reduce((so, [sql, instead]) => so.replace(sql, instead), said);
+  return phrases.reduce((result, [sql, instead]) => result.replace(sql, instead), rewritten);
 }

@@ -16,12 +16,12 @@ const refusal: Refusal = {
 };
 
 function judged(...changes: readonly Partial<Refusal>[]) {
-  return judgeFollowing({ refusals: changes.map((change) => ({ ...refusal, ...change })), untold: [] });
+  return judgeFollowing({ refusals: changes.map((change) => ({ ...refusal, ...change })), unverified: [] });
 }
 
 test('nobody refused is well, and it says whose password file was not seen', () => {
-  const said = (...untold: readonly string[]) =>
-    judgeFollowing({ refusals: [], untold }).map(({ level, text }) => `${level}: ${text}`);
+  const said = (...unverified: readonly string[]) =>
+    judgeFollowing({ refusals: [], unverified }).map(({ level, text }) => `${level}: ${text}`);
   assert.deepEqual(said(), ['ok: every node could follow every other']);
   assert.match(said('n2', 'n3')[0] ?? '', /^ok: .*as far as this host can tell; .*host of n2 and n3/);
 });

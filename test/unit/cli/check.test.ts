@@ -5,7 +5,7 @@ import { about, type Finding } from '../../../src/cli/cluster/finding.js';
 import { findingsOfCluster } from '../../../src/cli/commands/check/cluster.js';
 import type { Reach, ServerContext, ServerFacts } from '../../../src/cli/commands/check/facts.js';
 import { forecastFindings } from '../../../src/cli/commands/check/forecast.js';
-import { reportLines, settingRows } from '../../../src/cli/commands/check/report.js';
+import { type Report, reportLines, settingRows } from '../../../src/cli/commands/check/report.js';
 import { findingsOfServer } from '../../../src/cli/commands/check/server.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
@@ -149,29 +149,71 @@ test('a server too old is a problem, one too new a warning', () => {
   assert.match(only(judged({ versionNum: 150_012, version: '15.12' })).mend ?? '', /install 15\.13 or newer/);
 });
 
-test('findings come first, then every setting with its source, and the verdict is last', () => {
+test('if a limit is lower than on the master, the fix for paused replay is a restart', () => {
+  const master = factsOfServer('n1', withSetting('max_connections', '200'));
+  const { text, mend } = only(judged({ replayPaused: true }, 'n2', { master }));
+  assert.match(text, /max_connections is lower than on the master n1/);
+  assert.equal(mend, 'on n2: ALTER SYSTEM SET max_connections = 200; then restart this standby');
+  const sameLimits = only(judged({ replayPaused: true }, 'n2', { master: factsOfServer('n1') }));
+  assert.equal(sameLimits.mend, 'SELECT pg_wal_replay_resume();');
+});
+
+function reportOf(findings: readonly Finding[], ownConninfo = 'host=a'): Report {
   const source = { kind: 'flag', flag: '--priority' } as const;
   const values = mergeEntries([[{ name: 'priority', text: '7', source }]]);
-  const where = { ownConninfo: 'host=a', dataDirectory: null };
+  const where = { ownConninfo, dataDirectory: null };
   const server = { kind: 'asked', heard: { entries: [], dataDirectory: '/data' } } as const;
   const settings = { ...judge(values, where), ...where, notes: [], server };
-  const findings = [
-    about('problem', 'n2', 'streaming', 'no stream', 'mend it'),
-    about('ok', 'n2', 'x', 'fine'),
-  ];
-  const lines = reportLines({ settings, servers: [], cluster: null, findings });
-  assert.equal(lines[0], 'n2:');
-  assert.equal(lines.at(-1), '1 problem, 0 warnings');
-  const text = lines.join('\n');
-  assert.match(
-    text,
-    /PROBLEM no stream\n +-> mend it\n\nSettings of this server[\s\S]*priority +7 +--priority/,
-  );
-  for (const { name, value, source } of settingRows(settings)) {
+  return { settings, servers: [], cluster: null, findings };
+}
+
+const mixedFindings = [
+  about('ok', 'n2', 'x', 'fine'),
+  about('warning', 'n1', 'clock', 'late', 'set it'),
+  about('warning', 'n3', 'clock', 'late', 'set it'),
+  about('problem', null, 'sync', 'degraded'),
+  about('problem', 'n2', 'streaming', 'no stream', 'fix it'),
+];
+
+test('the report has problems, then warnings, then a summary, and merges equal findings', () => {
+  assert.deepEqual(reportLines(reportOf(mixedFindings)), [
+    'PROBLEM n2: no stream',
+    '        -> fix it',
+    '',
+    'PROBLEM degraded',
+    '',
+    'WARNING n1, n3: late',
+    '        -> set it',
+    '',
+    '2 problems, 2 warnings, 1 check passed (--verbose lists them)',
+  ]);
+  assert.equal(reportLines(reportOf(mixedFindings.slice(0, 1))).length, 1);
+});
+
+test('--verbose adds the passed checks, and every setting with its source', () => {
+  const report = reportOf(mixedFindings);
+  const lines = reportLines(report, { verbose: true, width: 1000 });
+  assert.equal(lines.at(-1), '2 problems, 2 warnings, 1 check passed');
+  assert.match(lines.join('\n'), /set it\n\nok +n2: fine\n\nSettings of .*priority = 7 \(--priority\)/s);
+  assert.ok(lines.includes("  pg_keeper.conninfo = host=a (this command's connection)"));
+  for (const { name, value, source } of settingRows(report.settings)) {
+    if (name === 'pg_keeper.conninfo') continue;
     const line = lines.find((candidate) => candidate.includes(name)) ?? '';
     assert.ok(line.includes(source), `${name}: ${line}`);
     if (value !== null) assert.ok(line.includes(value), `${name}: ${line}`);
   }
+  assert.doesNotMatch(reportLines(reportOf([], ''), { verbose: true }).join('\n'), /conninfo ?=/);
+});
+
+test('the report fits 80 columns, except for commands, which are never wrapped', () => {
+  const long = 'many words '.repeat(20).trim();
+  const command = `cp ${'/a long path'.repeat(10)}`;
+  const report = reportOf([about('problem', 'n1', 'x', long, `${long}\n${command}`)]);
+  const lines = reportLines(report, { verbose: true, width: 80 }).flatMap((line) => line.split('\n'));
+  assert.deepEqual(
+    lines.filter((line) => line.length > 80).map((line) => line.trim()),
+    [command],
+  );
 });
 
 const allFacts = ['n1', 'n2', 'n3'].map((name) => factsOfServer(name));

@@ -68,13 +68,13 @@ function timeFindings(cluster: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'lease_ttl',
-        `lease_ttl is ${formatDuration(longest.lease)} on ${longest.name}, but the failover timeout T is only ${formatDuration(shortest.failover)} on ${shortest.name}`,
+        `lease_ttl is ${formatDuration(longest.lease)} on ${longest.name}, but the failover timeout (keepalive_time * keepalive_count) is only ${formatDuration(shortest.failover)} on ${shortest.name}`,
         `give every node the same pg_keeper.keepalive_time, keepalive_count and lease_ttl${places}`,
       ),
     );
   else if (new Set(times.map((time) => `${time.lease} ${time.failover}`)).size > 1) {
     const textOf = (time: (typeof times)[number]) =>
-      `${time.name} T = ${formatDuration(time.failover)}, lease_ttl = ${formatDuration(time.lease)}`;
+      `${time.name} has failover timeout ${formatDuration(time.failover)} and lease_ttl ${formatDuration(time.lease)}`;
     const list = times.map(textOf).join('; ');
     found.push(
       about(
@@ -91,7 +91,7 @@ function timeFindings(cluster: ClusterPoll): readonly Finding[] {
         'ok',
         null,
         'lease_ttl',
-        `T = ${formatDuration(shortest.failover)}, lease_ttl = ${formatDuration(longest.lease)} on every node`,
+        `every node has failover timeout ${formatDuration(shortest.failover)} and lease_ttl ${formatDuration(longest.lease)}`,
       ),
     );
   return found;
@@ -140,7 +140,7 @@ function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]):
   if (master === undefined) return [];
   const inFiles = (master.syncWish ?? '').trim() !== '';
   const wish = (inFiles ? master.syncWish : registry.syncWish) ?? '';
-  const there = inFiles ? `in those of ${master.name}` : `in force on ${master.name}`;
+  const there = inFiles ? `in that of ${master.name}` : `in force on ${master.name}`;
   return facts.flatMap(({ name, syncWish }) => {
     if (name === master.name || syncWish === null || syncWish.trim() === '') return [];
     const own = wishAfter(registry, master.name, name, syncWish);
@@ -152,7 +152,7 @@ function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]):
         'problem',
         name,
         'synchronous_standby_names',
-        `synchronous_standby_names is '${syncWish}' in its files and '${wish}' ${there}: a failover to ${name} would change who must have every commit`,
+        `synchronous_standby_names is '${syncWish}' in its configuration and '${wish}' ${there}: a failover to ${name} would change which standbys must confirm each commit`,
         `in postgresql.conf of ${name}: synchronous_standby_names = '${wish.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`,
       ),
     ];

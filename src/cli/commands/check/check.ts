@@ -29,6 +29,7 @@ import { unitFindings } from './unit.js';
 
 export interface CheckOptions {
   readonly json?: boolean;
+  readonly verbose?: boolean;
 }
 
 export async function runCheck(request: LoadRequest, options: CheckOptions): Promise<ExitCode> {
@@ -38,7 +39,7 @@ export async function runCheck(request: LoadRequest, options: CheckOptions): Pro
     const report = await examine(session, settings);
     const healthy = report.findings.every((finding) => finding.level !== 'problem');
     if (options.json === true) printJson(jsonOf(report, healthy));
-    else for (const line of reportLines(report)) print(line);
+    else for (const line of reportLines(report, { verbose: options.verbose === true })) print(line);
     return healthy ? exitCodes.done : exitCodes.failed;
   } finally {
     await session.client.end().catch(() => undefined);
@@ -58,11 +59,12 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   const peers = cluster === null ? { facts: [own], reach: [], failed: [] } : await askPeers(cluster);
   const servers = peers.facts;
   const registered = new Map((cluster?.registry.nodes ?? []).map((node) => [node.name, node.conninfo]));
+  const master = servers.find((facts) => !facts.inRecovery);
   const found = [
     ...settingFindings(settings, ownName),
-    ...servers.flatMap((facts) => findingsOfServer(facts, contextOf(facts, session, registered))),
-    ...ownFindings(own, servers, contextOf(own, session, registered)),
-    ...strangerFindings(settings, registered),
+    ...servers.flatMap((facts) => findingsOfServer(facts, contextOf(facts, session, registered, master))),
+    ...ownFindings(own, servers, contextOf(own, session, registered, master)),
+    ...unknownNameFindings(settings, registered),
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
     ...(cluster === null ? [] : diskFindings(cluster)),
@@ -86,7 +88,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
 }
 
 /** Reports a local node_name that is not in the registry. */
-function strangerFindings(
+function unknownNameFindings(
   settings: LoadedSettings,
   registered: ReadonlyMap<string, string>,
 ): readonly Finding[] {
@@ -98,7 +100,7 @@ function strangerFindings(
       'problem',
       name,
       'registry',
-      `no node is registered as ${name}; there are ${known}`,
+      `no node is registered as ${name}; the nodes are ${known}`,
       `on the master: pgkeeper add-node ${name} CONNINFO`,
     ),
   ];
@@ -124,19 +126,21 @@ function contextOf(
   facts: ServerFacts,
   session: Session,
   registered: ReadonlyMap<string, string>,
+  master: ServerFacts | undefined,
 ): ServerContext {
   const streaming = facts.streaming.map((row) => row.name);
   const others = registered.size > 0 ? [...registered.keys()] : streaming;
   return {
     programVersion: programVersion(),
     others: others.filter((name) => name !== facts.name),
+    master,
     registered: registered.has(facts.name),
     hasPassword: keywordOf(registered.get(facts.name) ?? session.conninfo, 'password') !== undefined,
   };
 }
 
 function settingFindings(settings: LoadedSettings, node: string): readonly Finding[] {
-  const mend = 'correct it there; a worker with this setting does not start';
+  const mend = 'correct this setting, or the worker will not start';
   return [
     ...settings.problems.map((text): Finding => ({ level: 'problem', node, topic: 'settings', text, mend })),
     ...settings.notes.map(

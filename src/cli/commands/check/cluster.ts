@@ -6,7 +6,7 @@ import { replayObstacles } from '../../cluster/obstacles.js';
 import { failureText } from '../../connection/failure-text.js';
 import { findingsOfAgreement } from './agreement.js';
 import type { Reach, ServerFacts } from './facts.js';
-import { limitFindings } from './limits.js';
+import { limitFindings, pausedByLimit } from './limits.js';
 import { findingsOfQuorum } from './quorum.js';
 import { registryFindings } from './registry.js';
 import { slotFindings } from './slots.js';
@@ -96,10 +96,12 @@ function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]):
           voter.name,
           'application_name',
           `${rows.length} servers stream from ${master.name} as "${voter.name}"`,
-          'give each standby an application_name of its own in primary_conninfo',
+          'give each standby a unique application_name in primary_conninfo',
         ),
       );
     if (rows.length === 1 && rows[0]?.state === 'streaming') continue;
+    const standby = facts.find((one) => one.name === voter.name);
+    const byLimit = standby === undefined ? null : pausedByLimit(standby, master);
     if (rows.length <= 1)
       found.push(
         about(
@@ -109,7 +111,8 @@ function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]):
           rows.length === 0
             ? `does not stream from ${master.name} under its name`
             : `is connected to ${master.name} but does not stream yet (${rows[0]?.state ?? 'state hidden'})`,
-          replayObstacles(cluster).find(({ node }) => node === voter.name)?.mend ??
+          byLimit?.mend ??
+            replayObstacles(cluster).find(({ node }) => node === voter.name)?.mend ??
             `on ${voter.name}: see its log, and primary_conninfo with application_name=${voter.name}`,
         ),
       );
@@ -130,7 +133,7 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
             'warning',
             name,
             'node_name',
-            'pg_keeper.node_name is not set in its files; its worker must get it as --node-name',
+            'pg_keeper.node_name is not set in its configuration files; its worker must get it as --node-name',
             mend,
           ),
         ]
@@ -179,7 +182,7 @@ function reachFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly 
   if (lost.length === 0)
     return reach.length === 0 || silent.size > 0
       ? []
-      : [about('ok', null, 'reachability', 'every node reaches every other, both ways')];
+      : [about('ok', null, 'reachability', 'every node can connect to every other node')];
   return lost.map(({ from, to, problem }) =>
     about(
       'problem',

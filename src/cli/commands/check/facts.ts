@@ -32,6 +32,8 @@ export interface ServerContext {
   readonly registered: boolean;
   /** The conninfo that workers use to reach it holds a password. */
   readonly hasPassword: boolean;
+  /** The facts of the master, if it was reached. */
+  readonly master?: ServerFacts | undefined;
 }
 
 export interface ServerSlot {

@@ -29,7 +29,7 @@ export interface Refusal {
 export interface Following {
   readonly refusals: readonly Refusal[];
   /** Nodes whose attempts had to be made from this host, with this host's password file. */
-  readonly untold: readonly string[];
+  readonly unverified: readonly string[];
 }
 
 interface Node {
@@ -52,24 +52,24 @@ export async function followingFindings(
   const tried = await Promise.all(nodes.map((from) => followingOf(from, nodes, here)));
   return judgeFollowing({
     refusals: tried.flatMap(({ refusals }) => refusals),
-    untold: tried.flatMap(({ untold }) => untold),
+    unverified: tried.flatMap(({ unverified }) => unverified),
   });
 }
 
 async function followingOf(from: Node, nodes: readonly Node[], here: string | null): Promise<Following> {
   const found: Refusal[] = [];
-  let isUntold = false;
+  let isUnverified = false;
   const { name, conninfo: own } = from.voter;
   const client = await openFor(own).catch(() => null);
   // An unreachable node is reported elsewhere.
-  if (client === null) return { refusals: [], untold: [] };
+  if (client === null) return { refusals: [], unverified: [] };
   try {
     for (const to of nodes) {
       if (to === from || to.observation.replication.some((row) => row.name === name)) continue;
       const conninfo = conninfoTowards(from, to);
       const there = await tryThere(client, conninfo);
-      const reason = there === 'untold' ? await tryHere(conninfo) : there;
-      isUntold ||= there === 'untold' && name !== here;
+      const reason = there === 'unverified' ? await tryHere(conninfo) : there;
+      isUnverified ||= there === 'unverified' && name !== here;
       if (reason === null) continue;
       found.push({
         from: name,
@@ -77,13 +77,13 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
         to: to.voter.name,
         user: keywordOf(conninfo, 'user') ?? 'postgres',
         reason,
-        isCertain: there !== 'untold' || name === here,
+        isCertain: there !== 'unverified' || name === here,
       });
     }
   } finally {
     client.end().catch(() => undefined);
   }
-  return { refusals: found, untold: isUntold ? [name] : [] };
+  return { refusals: found, unverified: isUnverified ? [name] : [] };
 }
 
 /**
@@ -104,12 +104,12 @@ const askMs = 2000;
  * rejected the credentials. A server that answers a statement with an error has accepted the connection: a
  * WAL sender takes no SQL.
  */
-const saysNothing = /no answer in time|max_wal_senders|^the server answered with an error/;
+const notARefusal = /no answer in time|max_wal_senders|^the server answered with an error/;
 /** Matches the wording of pgkeeper.connection_failure. */
 const wantsPassword = /^dblink asks a role that is not superuser/;
 
 /**
- * Connects from the server of `client`. Returns the reason for a refusal, or null. Returns 'untold' if this
+ * Connects from the server of `client`. Returns the reason for a refusal, or null. Returns 'unverified' if this
  * role may not use dblink without a password.
  */
 async function tryThere(client: pg.Client, conninfo: string): Promise<string | null> {
@@ -124,10 +124,10 @@ async function tryThere(client: pg.Client, conninfo: string): Promise<string | n
       askMs * 3,
     );
     const { failure } = rows[0] as { readonly failure: string | null };
-    if (failure === null || saysNothing.test(failure)) return null;
+    if (failure === null || notARefusal.test(failure)) return null;
     if (!wantsPassword.test(failure)) return failure;
     // If the conninfo has a password, this error means that the server let it in without asking for one.
-    return keywordOf(conninfo, 'password') === undefined ? 'untold' : null;
+    return keywordOf(conninfo, 'password') === undefined ? 'unverified' : null;
   } catch {
     return null;
   }
@@ -149,21 +149,21 @@ async function tryHere(conninfo: string): Promise<string | null> {
     // The server's own text may be in any language.
     const text =
       sqlStateOf(error) === '28P01' ? 'password authentication failed' : failureText(classifyFailure(error));
-    return error instanceof ConninfoError || saysNothing.test(text) ? null : text;
+    return error instanceof ConninfoError || notARefusal.test(text) ? null : text;
   }
 }
 
 /** One finding for each server that refuses, and each reason. */
-export function judgeFollowing({ refusals, untold }: Following): readonly Finding[] {
+export function judgeFollowing({ refusals, unverified }: Following): readonly Finding[] {
   if (refusals.length === 0)
     return [
       about(
         'ok',
         null,
         'following',
-        untold.length === 0
+        unverified.length === 0
           ? 'every node could follow every other'
-          : `every node could follow every other, as far as this host can tell; run pgkeeper check on the host of ${untold.join(' and ')} too, to test the password file there`,
+          : `every node could follow every other, as far as this host can tell; run pgkeeper check on the host of ${unverified.join(' and ')} too, to test the password file there`,
       ),
     ];
   const groups = new Map<string, Refusal[]>();

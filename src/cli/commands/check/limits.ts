@@ -16,6 +16,26 @@ export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[]
     : [about('ok', null, 'limits', 'max_connections and the other standby limits match the master')];
 }
 
+/**
+ * Explains paused replay on a standby that has a lower limit than the master; null if it has none. PostgreSQL
+ * pauses replay in that case, and shuts down if it is resumed.
+ */
+export function pausedByLimit(
+  standby: ServerFacts,
+  master: ServerFacts,
+): { readonly text: string; readonly mend: string } | null {
+  const low = standbyLimits.filter((name) => valuesOf(standby, name).now < valuesOf(master, name).now);
+  if (!standby.replayPaused || low.length === 0) return null;
+  const statements = low.map((name) => {
+    const { now, next } = valuesOf(master, name);
+    return `ALTER SYSTEM SET ${name} = ${Math.max(now, next)};`;
+  });
+  return {
+    text: `replay is paused, and ${low.join(', ')} ${low.length === 1 ? 'is' : 'are'} lower than on the master ${master.name}: resuming replay would shut this standby down`,
+    mend: `on ${standby.name}: ${statements.join(' ')} then restart this standby`,
+  };
+}
+
 function valuesOf({ settings }: ServerFacts, name: string): { readonly now: number; readonly next: number } {
   const now = Number(settings[name]?.value);
   return { now, next: parseInteger(settings[name]?.afterRestart ?? '') ?? now };
@@ -26,10 +46,10 @@ function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): 
   const wanted = Math.max(ours.now, ours.next);
   const raise =
     theirs.next >= wanted
-      ? `restart ${standby.name}, whose files have ${name} = ${theirs.next} already`
+      ? `restart ${standby.name}, whose configuration already has ${name} = ${theirs.next}`
       : `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted}; then restart it`;
   const values = `${name} is ${theirs.now} here and ${ours.now} on ${master.name}`;
-  const rule = 'a standby must have at least as much as its master';
+  const rule = 'a standby needs at least the value of its master';
   if (theirs.now < ours.now) return about('problem', standby.name, name, `${values}: ${rule}`, raise);
   if (theirs.now < ours.next) {
     const text = `${name} is ${theirs.now} here and becomes ${ours.next} on ${master.name} at its next restart: ${rule}`;
@@ -52,7 +72,7 @@ function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): 
     name,
     `${values}: after a failover to ${standby.name}, ${master.name} could not come back as its standby`,
     ours.next >= theirs.now
-      ? `restart ${master.name}, whose files have ${name} = ${ours.next} already`
+      ? `restart ${master.name}, whose configuration already has ${name} = ${ours.next}`
       : `on ${master.name}: ALTER SYSTEM SET ${name} = ${theirs.now}; then restart it, the standbys first`,
   );
 }

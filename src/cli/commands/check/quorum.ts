@@ -140,20 +140,22 @@ function neighbourFindings(
   neighbours: Neighbours | undefined,
 ): readonly Finding[] {
   const found: Finding[] = [];
-  const strangers = (neighbours?.workers ?? []).filter(
+  const foreignWorkers = (neighbours?.workers ?? []).filter(
     ({ name, places }) => places > 1 || !registry.nodes.some((node) => node.name === name),
   );
-  if (strangers.length > 0) {
-    const who = strangers.map(({ name, places }) => (places > 1 ? `${name} from ${places} addresses` : name));
-    const said = `workers that are not of this cluster use it under the same system identifier (${who.join(', ')}): they belong to a removed node, or to a copy of this cluster, which competes for its vote`;
+  if (foreignWorkers.length > 0) {
+    const who = foreignWorkers.map(({ name, places }) =>
+      places > 1 ? `${name} from ${places} addresses` : name,
+    );
+    const text = `workers that are not of this cluster use it under the same system identifier (${who.join(', ')}): they belong to a removed node, or to a copy of this cluster, which competes for its vote`;
     const mend = `on the host of a removed node: systemctl disable --now pgkeeper; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
-    found.push(about('warning', witness, 'witness', said, mend));
+    found.push(about('warning', witness, 'witness', text, mend));
   }
   const ownName = neighbours?.ownName ?? null;
   if (ownName !== null) {
-    const said = `its server is a node of a cluster of its own (${ownName}): when another node is master there, it is a standby and its vote does not count`;
+    const text = `its server is a node of a cluster of its own (${ownName}): when another node is master there, it is a standby and its vote does not count`;
     const mend = 'use a server that is not part of another failover cluster';
-    found.push(about('warning', witness, 'witness', said, mend));
+    found.push(about('warning', witness, 'witness', text, mend));
   }
   const clusters = neighbours?.clusters ?? 0;
   if (clusters > 0)
@@ -183,7 +185,7 @@ function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'quorum',
-        'there is one voter only: nobody could take over',
+        'there is only one voter: no node could take over',
         'register its standbys: pgkeeper add-node NAME CONNINFO',
       ),
     );
@@ -221,7 +223,7 @@ function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'quorum',
-        'one node and a witness: if the witness is lost, the node stops taking writes, and nobody could take over from it',
+        'one node and a witness: if the witness is lost, the node stops taking writes, and no other node could take over',
         'register a standby: pgkeeper add-node NAME CONNINFO; or remove the witness',
       ),
     );
@@ -231,7 +233,7 @@ function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
         'problem',
         null,
         'lease',
-        `${master ?? 'the master'} holds ${quorum.held} of ${quorum.voters} votes, ${quorum.needed} are needed`,
+        `${master ?? 'the master'} holds ${quorum.held} of ${quorum.voters} votes, and needs ${quorum.needed}`,
         'see the log of its worker',
       ),
     );

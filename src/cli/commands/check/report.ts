@@ -1,12 +1,12 @@
-/** What `pgkeeper check` prints: the findings first, then the settings, the verdict last. Pure. */
+/** What `pgkeeper check` prints: problems, warnings, the details of --verbose, and a summary. Pure. */
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import type { Finding } from '../../cluster/finding.js';
-import { counted, tableLines, wrapped } from '../../terminal/output.js';
+import type { Finding, Level } from '../../cluster/finding.js';
+import { counted, wrapped } from '../../terminal/output.js';
 import { addressText, type ServerFacts } from './facts.js';
 
 export interface Report {
@@ -21,6 +21,8 @@ const masks: Partial<Record<SettingName, (text: string) => string>> = {
   conninfo: maskConninfo,
   pgbouncer: maskConsoles,
 };
+
+const notSet = 'not set';
 
 export interface SettingRow {
   readonly name: string;
@@ -39,74 +41,81 @@ function settingRow(settings: LoadedSettings, name: SettingName): SettingRow {
   return {
     name: `pg_keeper.${name}`,
     value,
-    source: entry === undefined ? 'not set' : describeSource(entry.source),
+    source: entry === undefined ? notSet : describeSource(entry.source),
   };
 }
 
-const marks = { ok: 'ok      ', warning: 'WARNING ', problem: 'PROBLEM ' } as const;
+const labels = { problem: 'PROBLEM ', warning: 'WARNING ', ok: 'ok      ' } as const;
 
-export function reportLines(report: Report): readonly string[] {
-  const count = (level: Finding['level']) =>
-    report.findings.filter((finding) => finding.level === level).length;
+export interface ReportStyle {
+  /** Also list the passed checks and the settings. */
+  readonly verbose?: boolean;
+  /** The default is the terminal's width. */
+  readonly width?: number;
+}
+
+export function reportLines(report: Report, { verbose = false, width }: ReportStyle = {}): readonly string[] {
+  const at = (level: Level) => report.findings.filter((finding) => finding.level === level);
+  const linesOf = (level: Level) => merged(at(level)).map((group) => findingLines(group, width));
+  const details = verbose ? [linesOf('ok').flat(), settingLines(report.settings, width)] : [];
+  const paragraphs = [...linesOf('problem'), ...linesOf('warning'), ...details];
+  const passed = at('ok').length;
+  const summary = [
+    counted(at('problem').length, 'problem'),
+    counted(at('warning').length, 'warning'),
+    `${counted(passed, 'check')} passed${verbose || passed === 0 ? '' : ' (--verbose lists them)'}`,
+  ];
+  return [...paragraphs.flatMap((lines) => (lines.length === 0 ? [] : [...lines, ''])), summary.join(', ')];
+}
+
+/** A finding with every node that it applies to. `nodes` is empty if it is about the whole cluster. */
+interface MergedFinding extends Finding {
+  readonly nodes: readonly string[];
+}
+
+/** Merges findings that differ only in their node. Findings about the whole cluster come last. */
+function merged(findings: readonly Finding[]): readonly MergedFinding[] {
+  const groups = new Map<string, MergedFinding>();
+  for (const finding of findings) {
+    const { node, text, mend } = finding;
+    const key = JSON.stringify([node === null, text, mend]);
+    const nodes = new Set([...(groups.get(key)?.nodes ?? []), ...(node === null ? [] : [node])]);
+    groups.set(key, { ...finding, nodes: [...nodes] });
+  }
+  return [...groups.values()].sort((a, b) => Number(a.node === null) - Number(b.node === null));
+}
+
+function findingLines({ level, nodes, text, mend }: MergedFinding, width?: number): readonly string[] {
+  const indent = ' '.repeat(labels[level].length);
+  const subject = nodes.length === 0 ? '' : `${nodes.join(', ')}: `;
+  const finding = labels[level] + wrapped(subject + text, indent, width);
+  if (level === 'ok' || mend === null) return [finding];
+  // The lines after the first are commands or file contents. Wrapping would break them.
+  const [advice = '', ...commands] = mend.split('\n');
+  const fixIndent = `${indent}   `;
   return [
-    ...[...byNode(report.findings)].flatMap(([node, findings]) => [
-      node === null ? 'The cluster:' : `${node}:`,
-      ...findingLines(findings),
-      '',
-    ]),
-    ...settingLines(report.settings),
-    '',
-    `${counted(count('problem'), 'problem')}, ${counted(count('warning'), 'warning')}`,
+    finding,
+    `${indent}-> ${wrapped(advice, fixIndent, width)}`,
+    ...commands.map((command) => fixIndent + command),
   ];
 }
 
-function findingLines(findings: readonly Finding[]): readonly string[] {
-  const fine = findings.filter((finding) => finding.level === 'ok');
-  const others = findings.filter((finding) => finding.level !== 'ok');
-  return [...fine, ...others].flatMap(({ level, text, mend }) => [
-    `  ${marks[level]}${wrapped(text, '          ')}`,
-    ...(level === 'ok' || mend === null ? [] : fixLines(mend)),
-  ]);
-}
-
-function fixLines(mend: string): readonly string[] {
-  const [first = '', ...commands] = mend.split('\n');
-  const indent = ' '.repeat(13);
-  return [`          -> ${wrapped(first, indent)}`, ...commands.map((command) => indent + command)];
-}
-
-/** Explicit settings get one line each. Default and derived values are grouped by their source. */
-function settingLines(settings: LoadedSettings): readonly string[] {
-  const cells: (readonly (string | null)[])[] = [];
-  const others = new Map<string, string[]>();
-  for (const definition of definitions) {
-    const { name, value, source } = settingRow(settings, definition.name);
-    const kind = settings.values.get(definition.name)?.source.kind ?? 'default';
-    const text = value === null ? name : `${name}=${value}`;
-    if (kind === 'default' || kind === 'derived') others.set(source, [...(others.get(source) ?? []), text]);
-    else cells.push([name, value, source]);
-  }
+/** One line for each setting that has a value, then the names of the others. */
+function settingLines(settings: LoadedSettings, width?: number): readonly string[] {
+  const rows = settingRows(settings);
+  const isUnset = ({ value, source }: SettingRow) => source === notSet && (value ?? '') === '';
+  const unset = rows.filter(isUnset).map(({ name }) => name);
+  const lines = rows
+    .filter((row) => !isUnset(row))
+    .map(({ name, value, source }) => {
+      // Only conninfo has a value without being set.
+      const origin = source === notSet ? "this command's connection" : source;
+      return `${name} = ${value || "''"} (${origin})`;
+    });
   return [
     `Settings of this server (${addressText(settings.ownConninfo)}):`,
-    ...(cells.length === 0
-      ? []
-      : tableLines(['SETTING', 'VALUE', 'SOURCE'], cells).map((line) => `  ${line}`)),
-    ...[...others].map(([source, texts]) => `  ${wrapped(`${source}: ${texts.join(', ')}`, '    ')}`),
+    ...[...lines, ...(unset.length === 0 ? [] : [`${notSet}: ${unset.join(', ')}`])].map(
+      (line) => `  ${wrapped(line, '    ', width)}`,
+    ),
   ];
-}
-
-/** Nodes in their order, the cluster last. */
-function byNode(findings: readonly Finding[]): ReadonlyMap<string | null, readonly Finding[]> {
-  const groups = new Map<string | null, Finding[]>();
-  for (const finding of findings) {
-    const group = groups.get(finding.node) ?? [];
-    group.push(finding);
-    groups.set(finding.node, group);
-  }
-  const cluster = groups.get(null);
-  if (cluster !== undefined) {
-    groups.delete(null);
-    groups.set(null, cluster);
-  }
-  return groups;
 }

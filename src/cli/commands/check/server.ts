@@ -102,7 +102,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
         'problem',
         facts,
         'wal_log_hints',
-        'wal_log_hints is off and there are no data checksums: pg_rewind cannot bring an old master back, only a fresh copy of everything can',
+        'wal_log_hints is off and there are no data checksums: pg_rewind cannot rejoin a former master, so it needs a full copy',
         `ALTER SYSTEM SET wal_log_hints = on; ${restart}`,
       ),
     );
@@ -118,14 +118,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
     );
   return found.length > 0
     ? found
-    : [
-        finding(
-          'ok',
-          facts,
-          'WAL settings',
-          'hot_standby, wal_level, wal_log_hints or checksums, full_page_writes',
-        ),
-      ];
+    : [finding('ok', facts, 'WAL settings', 'the WAL settings allow standbys and pg_rewind')];
 }
 
 /** pg_basebackup needs two WAL senders. pg_rewind needs none. */
@@ -135,7 +128,8 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   const senders = Number(settingOf(facts, 'max_wal_senders'));
   const needed = Math.max(1, context.others.length);
   const wanted = needed + spareSenders;
-  if (senders >= wanted) return [finding('ok', facts, 'max_wal_senders', `max_wal_senders ${senders}`)];
+  if (senders >= wanted)
+    return [finding('ok', facts, 'max_wal_senders', `max_wal_senders is ${senders}, which is enough`)];
   const mend = `ALTER SYSTEM SET max_wal_senders = ${Math.max(10, wanted)}; then restart the server, the master last`;
   if (senders < needed)
     return [
@@ -164,7 +158,7 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
  */
 function fileFindings(facts: ServerFacts): readonly Finding[] {
   if (facts.fileMistake === null) return [];
-  const text = `${facts.fileMistake}: no reload changes anything, and the server would not start again`;
+  const text = `${facts.fileMistake}: a reload has no effect, and the server would not start again`;
   return [
     finding(
       'problem',
@@ -187,7 +181,7 @@ function unknownNames(facts: ServerFacts, wish: string, context: ServerContext):
       'warning',
       facts,
       'synchronous_standby_names',
-      `synchronous_standby_names names ${unknown.map((name) => `"${name}"`).join(', ')}, which ${unknown.length === 1 ? 'is no registered node' : 'are no registered nodes'}`,
+      `synchronous_standby_names lists ${unknown.map((name) => `"${name}"`).join(', ')}, which ${unknown.length === 1 ? 'is not a registered node' : 'are not registered nodes'}`,
       'register it (pgkeeper add-node), or take it out of synchronous_standby_names and reload',
     ),
   ];

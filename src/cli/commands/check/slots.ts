@@ -71,8 +71,8 @@ function boundFindings(server: ServerFacts): readonly Finding[] {
       'warning',
       server.name,
       'max_slot_wal_keep_size',
-      'max_slot_wal_keep_size is -1: while a node is away this server keeps all WAL for it, until the disk is full',
-      "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf(); with as much as its disk can spare; or pg_keeper.manage_slots = off",
+      'max_slot_wal_keep_size is -1: while a node is down, this server keeps all WAL for it, until the disk is full',
+      "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf(); (choose what the disk can spare), or set pg_keeper.manage_slots = off",
     ),
   ];
 }
@@ -85,7 +85,8 @@ function roomFindings(server: ServerFacts, others: readonly string[]): readonly 
   const foreign = server.slots.filter(({ name }) => !isManagedSlot(name)).length;
   const wanted = others.length + foreign + spareSlots;
   if (most >= wanted) return [];
-  const besides = foreign === 0 ? '' : ` besides the ${counted(foreign, 'slot')} of others there`;
+  const besides =
+    foreign === 0 ? '' : ` besides the ${counted(foreign, 'slot')} that pgkeeper does not manage`;
   return [
     about(
       'warning',
@@ -105,7 +106,7 @@ function lostFindings(server: ServerFacts, others: readonly string[]): readonly 
         'warning',
         server.name,
         'slots',
-        `the slot of ${node} is lost here: ${node} was away for more WAL than max_slot_wal_keep_size (${settingOf(server, 'max_slot_wal_keep_size')})`,
+        `the slot of ${node} is lost here: ${node} fell behind by more than max_slot_wal_keep_size (${settingOf(server, 'max_slot_wal_keep_size')})`,
         `the worker recreates it; ${node} may need a fresh copy, which its worker makes. To allow longer outages, raise max_slot_wal_keep_size`,
       ),
     );

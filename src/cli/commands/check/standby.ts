@@ -4,6 +4,7 @@ import { type Finding, finding } from '../../cluster/finding.js';
 import { endApplyDelay } from '../../cluster/obstacles.js';
 import type { ServerContext } from './facts.js';
 import { type ServerFacts, settingOf } from './facts.js';
+import { pausedByLimit } from './limits.js';
 
 export function standbyFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   const found: Finding[] = [];
@@ -11,7 +12,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
   const { receiver } = facts;
   if (receiver === null) {
     const mend = context.registered
-      ? 'its worker points it at the master as soon as there is one; if there is one, its log says why it does not stream'
+      ? 'if there is a master, see the log of this standby; otherwise its worker re-points it as soon as one is elected'
       : `see its log; ${set}`;
     found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
   } else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
@@ -25,16 +26,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
       ),
     );
   else found.push(finding('ok', facts, 'streaming', `streams as ${receiver.name ?? facts.name}`));
-  if (facts.replayPaused)
-    found.push(
-      finding(
-        'problem',
-        facts,
-        'replay',
-        'replay is paused: an election has to resume it, and to wait until all WAL is replayed',
-        'SELECT pg_wal_replay_resume(); but if a limit such as max_connections is lower here than on the master, raise it and restart instead, or PostgreSQL shuts down',
-      ),
-    );
+  if (facts.replayPaused) found.push(pausedReplayFinding(facts, context.master));
   const delay = settingOf(facts, 'recovery_min_apply_delay');
   // For a registered node, forecast.ts judges whether an election needs it.
   if (delay !== '0' && delay !== '' && !context.registered)
@@ -59,6 +51,19 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
       ),
     );
   return found;
+}
+
+function pausedReplayFinding(facts: ServerFacts, master: ServerFacts | undefined): Finding {
+  const byLimit = master === undefined ? null : pausedByLimit(facts, master);
+  if (byLimit !== null) return finding('problem', facts, 'replay', byLimit.text, byLimit.mend);
+  const text = 'replay is paused: an election has to resume it, and to wait until all WAL is replayed';
+  const resume = 'SELECT pg_wal_replay_resume();';
+  // Without the master, the limits cannot be compared.
+  const fix =
+    master === undefined
+      ? `if the log of this standby says that a limit such as max_connections is lower than on the master, raise it and restart the standby; otherwise: ${resume}`
+      : resume;
+  return finding('problem', facts, 'replay', text, fix);
 }
 
 /** A worker's sessions on the master: the permanent one, LISTEN, upkeep, and short ones for probes. */

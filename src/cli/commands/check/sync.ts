@@ -54,7 +54,7 @@ function minorityFindings(registry: Registry): readonly Finding[] {
   const { syncWished: wished, syncWish, voters } = registry;
   const needed = neededForMinority(registry);
   if (wished === 0 || wished >= needed) return [];
-  const text = `commits wait for ${counted(wished, 'standby', 'standbys')} (${syncWish}): if the master and ${counted(wished, 'synchronous standby', 'synchronous standbys')} are lost together, nobody is promoted, although ${voters.length - wished - 1} of ${voters.length} voters are a majority`;
+  const text = `commits wait for ${counted(wished, 'standby', 'standbys')} (${syncWish}): if the master and ${counted(wished, 'synchronous standby', 'synchronous standbys')} are lost together, no node is promoted, although ${voters.length - wished - 1} of ${voters.length} voters are a majority`;
   return [
     about(
       'warning',

@@ -47,7 +47,7 @@ function likeNameFindings(name: string, names: readonly string[]): readonly Find
       'problem',
       name,
       'node_name',
-      `its first ${shownNameLength} characters are those of ${first}: their workers cannot be told apart, and without synchronous replication neither may replace the other`,
+      `the first ${shownNameLength} characters of its name are those of ${first}: their workers cannot be told apart, and without synchronous replication neither may replace the other`,
       'remove this node and add it under a name that begins differently, or switch synchronous replication on',
     ),
   ];
@@ -61,7 +61,7 @@ function trackingFindings(facts: ServerFacts): readonly Finding[] {
       'warning',
       facts,
       topic,
-      `${topic} is off: the last contact of the master's worker is not visible here, so without synchronous replication a failover may take T + lease_ttl, also after a crash`,
+      `${topic} is off: the last contact of the master's worker is not visible here, so without synchronous replication a failover may take the failover timeout plus lease_ttl, also after a crash`,
       `ALTER SYSTEM SET ${topic} = on; SELECT pg_reload_conf();`,
     ),
   ];
