@@ -1,4 +1,4 @@
-/** The commands against servers that are no cluster, and used wrongly. */
+/** The commands on servers that are not part of a cluster, and with wrong arguments. */
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { failed, parsed } from '../../support/outcomes.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
 
-describe('commands on a server that is no cluster', { concurrency: false }, () => {
+describe('commands on a server that is not part of a cluster', { concurrency: false }, () => {
   const folder = makeTestFolder();
   let server: TestServer;
   const at = () => ['-d', server.conninfo()];
@@ -51,7 +51,7 @@ describe('commands on a server that is no cluster', { concurrency: false }, () =
     assert.match(checked.out, /pgkeeper objects are not installed/);
   });
 
-  test('migrate installs, does nothing the second time, and takes everything away again', async () => {
+  test('migrate installs, does nothing the second time, and removes everything with --down', async () => {
     const run = async (...args: string[]) => {
       const outcome = await pgkeeper(['migrate', ...args, ...at()]);
       assert.equal(outcome.code, 0, outcome.err);
@@ -85,12 +85,12 @@ describe('commands on a server that is no cluster', { concurrency: false }, () =
     );
   });
 
-  test('root without a role is told to be the owner', { skip: process.getuid?.() !== 0 }, async () => {
+  test('root, which has no role, is advised to run the command as the owner of the server', { skip: process.getuid?.() !== 0 }, async () => {
     const outcome = await pgkeeper(['status', '-h', '127.0.0.1', '-p', String(server.port)]);
     failed(outcome, 3, /role "root" does not exist[\s\S]*sudo -u \S+ pgkeeper status/);
   });
 
-  test('what is wrong with a command line or a way to a server has its exit code and no secret in it', async () => {
+  test('usage and connection errors have their exit codes, and show no secret', async () => {
     failed(await pgkeeper(['status', '--nonsense']), 2, /unknown option '--nonsense'/);
     failed(await pgkeeper(['nonsense']), 2, /unknown command 'nonsense'/);
     failed(await pgkeeper(['help', 'nonsense']), 2, /unknown command 'nonsense'/);
@@ -141,14 +141,14 @@ describe('commands on a server that is no cluster', { concurrency: false }, () =
     failed(await pgkeeper(['worker', '-h', '127.0.0.1', '-p', '1']), 3, /its data directory is not known/);
   });
 
-  test('a server that was never a node is left as it is, also where its worker finds it crashed', async () => {
+  test('a worker leaves a server alone that was never a node, even after a crash', async () => {
     const worker = new TestWorker({ program, server, conninfo: server.conninfo() });
     server.kill();
     await until('the server is dead', () => !server.isRunning());
     worker.start(['--node-name', 'alone']);
     try {
       await worker.untilDecision('server-lost', 0);
-      // The kernel may not be done with the dead one yet.
+      // The kernel may not have finished cleaning up the killed process.
       await until('the server starts', () =>
         server.start().then(
           () => true,

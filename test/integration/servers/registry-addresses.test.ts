@@ -1,4 +1,7 @@
-/** Conninfos that lead to their server from its own host only. 127.0.2.2 stands for another host: it is no address that means "here". */
+/**
+ * Conninfos that work only on their server's own host. 127.0.2.2 stands for another host, because add_node
+ * does not treat it as a local address.
+ */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
@@ -19,7 +22,7 @@ before(async () => {
 });
 after(() => servers.remove());
 
-test('a master that only its own host finds is refused a standby on another one', {
+test('a standby on another host is refused while the master has a local-only conninfo', {
   skip: process.platform !== 'linux',
 }, async () => {
   for (const host of ['127.0.0.1', servers.get('n1').folder]) {
@@ -27,7 +30,7 @@ test('a master that only its own host finds is refused a standby on another one'
     await servers.add('n1', from('n1', host));
     const { hint } = await servers.refused(
       () => servers.add('n2', from('n2', elsewhere)),
-      /^this master is registered with a conninfo that leads here from this host only/,
+      /^this master is registered with a conninfo that works on this host only/,
     );
     assert.match(hint, /UPDATE pgkeeper\.node_info SET conninfo = .* WHERE name = 'n1'/);
   }

@@ -1,4 +1,7 @@
-/** A copy does not take the name of a node that lives elsewhere, nor that of any node while the master is lost: by that name it would count as having what that one had. */
+/**
+ * `clone` refuses the name of a node on another host, and of any node while the master is lost. Under that
+ * name, the copy would count as having that node's commits.
+ */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -29,7 +32,7 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('a copy elsewhere does not take the name of a node, which may only be away', async () => {
+test('a copy on another host cannot take the name of a node, which may only be down', async () => {
   await servers.get('n2').stop();
   const from = ['clone', '--from', servers.master.conninfo(), '-D', join(folder, 'data')];
   const clone = [...from, '--bin-directory', installation.binDirectory, '--name', 'n2'];
@@ -46,7 +49,7 @@ test('the lost master is not cloned from a standby under its own name', async ()
   failed(outcome, 4, /n1 was the last master, and there is no master now[\s\S]*pgkeeper failover/);
 });
 
-test('nor is a lost node that this standby does not know as synchronous: its row may be an old one', async () => {
+test('nor is a lost node that this standby lists as asynchronous, because its cluster state may be old', async () => {
   await servers.get('n3').stop();
   const from = ['clone', '--from', servers.get('n2').conninfo(), '-D', join(folder, 'data')];
   const outcome = await pgkeeper([...from, '--bin-directory', installation.binDirectory, '--name', 'n3']);

@@ -1,6 +1,6 @@
 /**
- * Many sessions change the registry at once, beside a worker's own writes: never two masters, two next masters or a half-made
- * row, at no moment; who was told "true" has it, who was refused has left nothing.
+ * Many sessions change the registry concurrently with a worker. There are never two masters, two next masters
+ * or an incomplete row. A call that returned true is stored, and a refused call leaves nothing.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, type TestContext, test } from 'node:test';
@@ -35,13 +35,13 @@ interface Invariants {
   readonly masters: number;
   readonly nextMasters: number;
   readonly version: number;
-  /** cluster_state.nodes is node_info. */
+  /** cluster_state.nodes matches node_info. */
   readonly copied: boolean;
-  /** As many rows as registrations minus removals, by the events: all of these come in one transaction or not at all. */
+  /** The row count equals registrations minus removals in events. One transaction writes both. */
   readonly accounted: boolean;
 }
 
-/** One statement, so one snapshot: what any reader may see at that moment. */
+/** One statement has one snapshot, so this is what any reader could see. */
 const invariantsSql = `select (select count(*)::integer from pgkeeper.node_info where is_master) as masters,
   (select count(*)::integer from pgkeeper.node_info where is_nextmaster) as "nextMasters",
   (select version::integer from pgkeeper.cluster_state) as version,
@@ -49,14 +49,14 @@ const invariantsSql = `select (select count(*)::integer from pgkeeper.node_info 
   (select count(*) from pgkeeper.node_info) = (select count(*) filter (where code = 'node-added') - count(*) filter (where code = 'node-removed')
     from pgkeeper.events) as accounted`;
 
-/** Looks without a pause until `work` is done. */
+/** Polls continuously until `work` is done. */
 async function watched(work: Promise<unknown>): Promise<number> {
   let over = false;
   const done = work.finally(() => {
     over = true;
   });
   done.catch(() => undefined);
-  const looks = await withSessions(1, async ([session]) => {
+  const polls = await withSessions(1, async ([session]) => {
     let count = 0;
     let version = 0;
     while (!over) {
@@ -70,7 +70,7 @@ async function watched(work: Promise<unknown>): Promise<number> {
     return count;
   });
   await done;
-  return looks;
+  return polls;
 }
 
 const empty = () =>
@@ -78,7 +78,7 @@ const empty = () =>
     `${byHand} delete from pgkeeper.node_info; delete from pgkeeper.events; delete from pgkeeper.node_state`,
   );
 
-/** What may happen to a session that meets others: it waits, or it is refused whole. */
+/** A session that conflicts with others either waits or is refused entirely. */
 const harmless: Readonly<Record<string, string>> = {
   '42710': 'registered already',
   '40P01': 'deadlock',
@@ -149,15 +149,15 @@ describe('many sessions at once', { concurrency: false }, () => {
       });
       await Promise.all([changing, workerWrites(worker, () => over)]);
     });
-    const looks = await watched(storm);
-    context.diagnostic(`${looks} looks; refused: ${JSON.stringify(Object.fromEntries(refusals))}`);
-    assert.ok(looks > 20, 'the watcher has seen the storm');
+    const polls = await watched(storm);
+    context.diagnostic(`${polls} polls; refused: ${JSON.stringify(Object.fromEntries(refusals))}`);
+    assert.ok(polls > 20, 'the watcher has seen the storm');
     for (const [name, left] of balance) assert.ok(left === 0 || left === 1, `${name}: ${left}`);
     const expected = ['n1', ...[...balance].flatMap(([name, left]) => (left === 1 ? [name] : []))];
     assert.deepEqual((await servers.nodes()).map(({ name }) => name).sort(), expected);
   });
 
-  /** The next master goes back and forth, and so does the synchronous set, as a busy master's worker would write them. */
+  /** Alternates the next master and the synchronous set, as the worker of a busy master would. */
   async function workerWrites(client: pg.Client, isOver: () => boolean): Promise<void> {
     const session = contextOf(client);
     for (let turn = 0; !isOver(); turn += 1) {
@@ -175,7 +175,7 @@ describe('many sessions at once', { concurrency: false }, () => {
 });
 
 describe('a session that is stuck in add_node', { concurrency: false }, () => {
-  test('keeps no worker from writing, and leaves nothing when it is ended', async () => {
+  test('does not block a worker, and leaves nothing behind when it is terminated', async () => {
     const broken = await BrokenServer.start('never answers a query');
     const [stuck, waiting, worker] = [
       await servers.master.connect(),

@@ -104,7 +104,7 @@ for (const [title, settings] of Object.entries(defaults)) {
     const { out } = await pgkeeper(['check', '--json', '-d', servers.master.conninfo()]);
     const { findings } = JSON.parse(out) as { findings: Finding[] };
     const reach = findings.filter(({ topic }) => topic === 'reachability').map(({ text }) => text);
-    assert.deepEqual(reach, ['every node reaches every other, both ways']);
+    assert.deepEqual(reach, ['every node can connect to every other node']);
     const asReplica = `ask('${conninfo('n2')} replication=true', 'SHOW port', 5000)`;
     assert.deepEqual(await call(asReplica), { answer: String(servers.get('n2').port) });
     assert.equal(await call(`del_node('n2')`), true);
@@ -194,13 +194,13 @@ test('a call in a transaction block is rolled back with it, and a client that as
   assert.deepEqual(await servers.stored(), earlier);
 });
 
-test('a refusal is told from silence when the servers speak German', async (context) => {
+test('a refusal is distinguished from no answer when the messages are in German', async (context) => {
   if (!hasGerman) return skipLoudly(context, 'localedef cannot make a German locale here');
   await setDefaults([]);
   await servers.master.query('create role plain login; grant usage on schema pgkeeper to plain');
   await servers.master.query(`grant execute on all functions in schema pgkeeper, public to plain`);
   for (const name of ['n1', 'n2']) await servers.get(name).changeSettings({ lc_messages: german });
-  // The role `plain` may not set lc_messages, so libpq speaks German to it too.
+  // The role `plain` may not set lc_messages, so its libpq messages are in German too.
   for (const user of ['postgres', 'plain']) {
     const facts = (changes: Readonly<Record<string, string>>) =>
       refusal(
@@ -229,7 +229,7 @@ test('a refusal is told from silence when the servers speak German', async (cont
   }
 });
 
-test('a session of a role without rights does not pass for a worker by its name', async () => {
+test('an unprivileged session cannot pose as a worker by its application_name', async () => {
   const settings = {
     keepaliveTimeMs: 1000,
     keepaliveCount: 3,

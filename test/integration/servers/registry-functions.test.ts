@@ -1,7 +1,6 @@
 /**
- * add_node and del_node on real servers without workers: who may be registered and under which name, what is refused and in
- * which words, and the flags. The tables: registry-tables.test.ts; polling: registry-polling.test.ts; rights:
- * registry-rights.test.ts.
+ * add_node and del_node on real servers without workers: what can be registered, the messages of refusals,
+ * and the flags. See also registry-tables, registry-polling and registry-rights.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -36,7 +35,7 @@ describe('the first node', { concurrency: false }, () => {
     assert.equal((await name(null, /^node_name must not be NULL$/)).code, '22004');
     await name('', /^node_name must not be empty$/);
     await name('  ', /^node_name must not be empty$/);
-    await name('x'.repeat(64), /^node_name is 64 bytes long, at most 63 are possible$/);
+    await name('x'.repeat(64), /^node_name is 64 bytes long, the limit is 63$/);
     await name('é'.repeat(32), /^node_name is 64 bytes long/);
     await name('knoten-ä', /printable ASCII/);
     await name('two\nlines', /printable ASCII/);
@@ -44,13 +43,13 @@ describe('the first node', { concurrency: false }, () => {
     await name('PGKeeper_hold', /is reserved$/);
   });
 
-  test('is refused under another name than the one its worker goes by', async () => {
-    const wrong = /^this server is called "n1" by its pg_keeper.node_name, not "n 1"$/;
+  test('is refused under another name than pg_keeper.node_name, with the advice to register the master', async () => {
+    const wrong = /^register the master first: .* this server is "n1" \(pg_keeper.node_name\), not "n 1"$/;
     const { hint } = await servers.refused(add('n 1', conninfo('n1')), wrong);
-    assert.match(hint, /Register it so/);
+    assert.match(hint, /^Register this server as "n1" .*, then each standby/);
   });
 
-  test('is refused without a conninfo, or with one that leads nowhere; the reason repeats nothing secret', async () => {
+  test('is refused with a missing or unreachable conninfo, and the message shows no secret', async () => {
     const target = (text: string | null, message: RegExp) => servers.refused(add('n1', text), message);
     await target(null, /^conninfo must not be NULL$/);
     await target('', /^conninfo must not be empty$/);
@@ -76,11 +75,11 @@ describe('the first node', { concurrency: false }, () => {
         add('n1', conninfo(name)),
         /must be this server, but the conninfo leads to another one$/,
       );
-    assert.match((await other('n2')).text, /The server it leads to is a standby\./);
+    assert.match((await other('n2')).text, /That server is a standby\./);
     assert.match((await other('foreign')).text, /belongs to another cluster/);
     const { hint } = await servers.refused(
       add('n1', conninfo('n1', 'postgres', 'template1')),
-      /another database than the one the registry lives in, which is "postgres"$/,
+      /another database than that of the registry, which is "postgres"$/,
     );
     assert.equal(hint, 'Add dbname=postgres to the conninfo.');
     await servers.refused(
@@ -108,7 +107,7 @@ describe('the first node', { concurrency: false }, () => {
     assert.deepEqual(await servers.nodes(), []);
   });
 
-  test('is the master, of the first epoch, and the only voter, whatever an earlier cluster left', async () => {
+  test('is the master of the first epoch and the only voter, whatever an earlier cluster left behind', async () => {
     await servers.master.query(`select setval('pgkeeper.node_info_seqno_seq', 1, false)`);
     await servers.master.query(`insert into pgkeeper.witness_info (seqno, name, conninfo, database, system_identifier, timeline, address)
       values (99, 'old', 'host=127.0.0.1', 'postgres', '1', 1, '')`);
@@ -152,7 +151,7 @@ describe('a later node', { concurrency: false }, () => {
     assert.match(hint, /^Set application_name=x in its primary_conninfo/);
     await servers.refused(
       add('n2', conninfo('n2', 'stranger')),
-      /may not see under which name the standby streams$/,
+      /may not see the application_name of the standby$/,
     );
 
     const n3 = servers.get('n3');
@@ -166,11 +165,11 @@ describe('a later node', { concurrency: false }, () => {
     await n3.follow(servers.master);
   });
 
-  test('is registered as a standby, has no vote until the worker gives it, and is there once only', async () => {
+  test('is registered once, as a standby, and has no vote until the worker adds it', async () => {
     await servers.untilStreaming('n2');
     const n2 = servers.get('n2');
     await n2.follow(null);
-    // It connects again while it is registered: that is waited for.
+    // The standby reconnects during add_node, which waits for it.
     const adding = servers.add('n2', `postgresql://postgres@127.0.0.1:${n2.port}/postgres`);
     await n2.follow(servers.master);
     await adding;
@@ -248,7 +247,7 @@ describe('is_sync and is_nextmaster', { concurrency: false }, () => {
     ['nobody', [], 'n2'],
     ['pgkeeper_hold', [], 'n2'],
   ] as const) {
-    test(`follow synchronous_standby_names = '${names}', and nobody waits for a standby that is not there`, async () => {
+    test(`follow synchronous_standby_names = '${names}', and no call waits for a missing standby`, async () => {
       await servers.master.changeSettings({ synchronous_standby_names: names });
       await servers.del('n3');
       assert.deepEqual(await flags(), { sync: sync.filter((name) => name !== 'n3'), next: ['n2'] });
@@ -257,7 +256,7 @@ describe('is_sync and is_nextmaster', { concurrency: false }, () => {
     });
   }
 
-  test('an unknown node is told at once, though every synchronous standby is gone', async () => {
+  test('an unknown node is reported at once, even if every synchronous standby is down', async () => {
     await servers.master.changeSettings({ synchronous_standby_names: 'nobody' });
     assert.equal(await servers.del('n9'), false);
     assert.equal(await servers.del(99), false);
@@ -283,7 +282,7 @@ describe('is_sync and is_nextmaster', { concurrency: false }, () => {
 });
 
 describe('del_node', { concurrency: false }, () => {
-  test('removes by exact name or by seqno, with all that was known of the node, and tells an unknown one', async () => {
+  test('removes a node and its state by exact name or by seqno, and returns false for an unknown one', async () => {
     await servers.master.query(
       `insert into pgkeeper.node_state (name, state) values ('n3', 'standby:connected')`,
     );
@@ -303,7 +302,7 @@ describe('del_node', { concurrency: false }, () => {
     });
   });
 
-  test('gives no number twice', async () => {
+  test('never reuses a seqno', async () => {
     const numbers = (await servers.nodes()).map(({ seqno }) => seqno);
     await servers.add('n3', conninfo('n3'));
     const added = (await servers.nodes()).at(-1)?.seqno ?? 0;
@@ -314,7 +313,7 @@ describe('del_node', { concurrency: false }, () => {
     const master = /^node "n1" is the master and cannot be removed$/;
     await servers.refused(() => servers.del('n1'), master);
     await servers.refused(() => servers.del(1), master);
-    // By a hand that was let through: who is kept as master by the workers is the master all the same.
+    // After a forced manual edit of is_master, cluster_state still decides which node is the master.
     const edit = (is: boolean) =>
       servers.master.query(`${byHand} update pgkeeper.node_info set is_master = ${is} where name = 'n1'`);
     await edit(false);
@@ -329,7 +328,7 @@ describe('del_node', { concurrency: false }, () => {
 });
 
 describe('a server that has left recovery', { concurrency: false }, () => {
-  test('is no standby, and no first node on another server either', async () => {
+  test('is refused as a standby, and as the first node of another server', async () => {
     const n3 = servers.get('n3');
     await servers.del('n3');
     await n3.query('select pg_promote()');
@@ -339,7 +338,7 @@ describe('a server that has left recovery', { concurrency: false }, () => {
     );
     await servers.master.query(`${byHand} delete from pgkeeper.node_info`);
     const { text } = await servers.refused(add('n1', conninfo('n3')), /must be this server/);
-    assert.match(text, /another one with the same system identifier/);
+    assert.match(text, /has the same system identifier, but is not this server/);
   });
 });
 

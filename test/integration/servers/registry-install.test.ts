@@ -1,6 +1,6 @@
 /**
- * Both ways of installing the registry, on a real server: the same objects, all of them gone after removal, rows kept by pg_dump.
- * What the objects do is registry-functions.test.ts.
+ * Both ways of installing the registry, on a real server. They create the same objects, removal leaves
+ * nothing, and pg_dump keeps the rows. registry-functions.test.ts tests what the objects do.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -157,7 +157,7 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await catalogOf(server, 'twice'), await catalogOf(server, 'commented'));
   });
 
-  test('migrate --down leaves what was there before, and can be followed by another migration', async () => {
+  test('migrate --down restores the earlier state, and migrate works again afterwards', async () => {
     await newDatabase('removed');
     await sql('removed', 'create extension dblink');
     const earlier = await objectsIn(server, 'removed');
@@ -172,7 +172,7 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await catalogOf(server, 'removed'), installed);
   });
 
-  test('a record of migrations whose objects are gone is no reason to do nothing', async () => {
+  test('migrate reinstalls objects that are recorded as migrated but missing', async () => {
     await newDatabase('lost');
     const options = { connection: connection('lost') };
     const earlier = await objectsIn(server, 'lost');
@@ -188,7 +188,7 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await catalogOf(server, 'lost'), await catalogOf(server, 'removed'));
   });
 
-  test('DROP EXTENSION leaves what was there before, and the extension can be made again', async (context) => {
+  test('DROP EXTENSION restores the earlier state, and CREATE EXTENSION works again afterwards', async (context) => {
     if (!needsExtension(context)) return;
     await newDatabase('dropped');
     await sql('dropped', 'create extension dblink');
@@ -202,7 +202,7 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await catalogOf(server, 'dropped'), installed);
   });
 
-  test('a view of the user stops both ways of removal, and nothing is gone', async (context) => {
+  test('a dependent view of a user blocks both ways of removal, and nothing is dropped', async (context) => {
     const view = 'create view mine as select name from pgkeeper.node_info';
     const ways: (readonly [string, () => Promise<unknown>])[] = [
       ['removed', () => migrateDown({ connection: connection('removed') })],
@@ -232,7 +232,7 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await catalogOf(server, 'by_migration'), await catalogOf(server, 'by_extension'));
   });
 
-  test('CREATE EXTENSION asks for dblink, which CASCADE brings', async (context) => {
+  test('CREATE EXTENSION requires dblink, which CASCADE installs', async (context) => {
     if (!needsExtension(context)) return;
     await newDatabase('bare');
     const { text } = await refusal(sql('bare', 'create extension pg_keeper'));
@@ -241,7 +241,7 @@ describe('installing the registry', { concurrency: false }, () => {
     await sql('bare', 'create extension pg_keeper cascade');
   });
 
-  test('a schema of that name which is somebody else’s is left alone', async () => {
+  test('an unrelated schema named pgkeeper is left alone', async () => {
     await newDatabase('foreign_schema');
     await sql('foreign_schema', 'create schema pgkeeper; create table pgkeeper.theirs (id int)');
     const earlier = await objectsIn(server, 'foreign_schema');
@@ -257,7 +257,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
     'events', (select jsonb_agg(e order by e.id) from pgkeeper.events e),
     'copy', (select jsonb_agg(n - 'database') from pgkeeper.cluster_state c, jsonb_array_elements(c.nodes) n)) as state`;
 
-  /** Rows as a running cluster has them: a gap in the numbers, a name and a password full of quotes. */
+  /** Realistic rows: a gap in seqno, and a name and a password full of quotes. */
   async function fill(database: string): Promise<void> {
     const conninfo = `${server.conninfo('postgres', database)} password='it\\'s \\\\ "quoted"'`;
     const add = (name: string) =>
@@ -285,7 +285,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
   }
 
   for (const way of ['extension', 'migration'] as const) {
-    test(`keeps the rows of a registry made by ${way}, and the numbers go on`, async (context) => {
+    test(`keeps the rows of a registry made by ${way}, and the sequences continue`, async (context) => {
       if (way === 'extension' && !needsExtension(context)) return;
       if (!existsSync(dumper)) return skipLoudly(context, `${installation.binDirectory} holds no pg_dump`);
       const [from, to] = [await newDatabase(`dumped_${way}`), await newDatabase(`restored_${way}`)];
@@ -305,7 +305,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
     });
   }
 
-  test('of an extension does not hold who is master: the restored database is no cluster until told so', async (context) => {
+  test('of an extension omits the cluster state, so the restored nodes must be registered again', async (context) => {
     if (!needsExtension(context)) return;
     if (!existsSync(dumper)) return skipLoudly(context, `${installation.binDirectory} holds no pg_dump`);
     const to = 'restored_extension';
@@ -313,7 +313,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
     assert.deepEqual(row, { master: null, system_identifier: null, epoch: '0' });
     const add = () => sql(to, `select pgkeeper.add_node('n9', '${server.conninfo('postgres', to)}')`);
     const { message, hint } = await refusal(add());
-    assert.match(message, /the registry in this database is that of another cluster/);
+    assert.match(message, /the registry in this database belongs to another cluster/);
     assert.match(hint, /^Empty it with DELETE FROM pgkeeper.node_info;/);
     await sql(to, 'delete from pgkeeper.node_info');
     await add();
@@ -321,7 +321,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
     assert.deepEqual(nodes, [{ seqno: 5, name: 'n9', is_master: true }]);
   });
 
-  test('names every table of the extension whose rows belong into it', async (context) => {
+  test('lists every table of the extension whose rows must be dumped', async (context) => {
     if (!needsExtension(context)) return;
     const [row] = await sql<{ tables: string[] }>(
       'by_extension',

@@ -1,6 +1,6 @@
 /**
- * Whoever locks the row of the registry gives way to the master's worker, which must write there: nobody's open transaction and no commit that
- * waits for standbys keeps that row.
+ * The master's worker must be able to update cluster_state. Neither an open transaction nor a commit that
+ * waits for standbys may keep that row locked.
  */
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
@@ -43,7 +43,7 @@ async function shown(session: pg.Client): Promise<unknown> {
 
 const conninfoOf = (name: string) => servers.get(name).conninfo();
 
-/** Each leaves the row locked; those that change nothing come after the one that has. */
+/** Each statement leaves the row locked. Those that change nothing follow the one that made the change. */
 const lockers: readonly (readonly [string, () => string])[] = [
   [
     'an UPDATE of a conninfo',
@@ -62,11 +62,12 @@ const lockers: readonly (readonly [string, () => string])[] = [
   ['resume without a change', () => 'select pgkeeper.resume()'],
 ];
 
-describe('a transaction that holds the row of the registry', { concurrency: false }, () => {
+describe('a transaction that has locked cluster_state', { concurrency: false }, () => {
   for (const [name, statement] of lockers) {
     test(`waits for no standby, is flushed, and does not idle for long: ${name}`, async () => {
       const session = await client();
-      // Off would be visible before it is flushed; on would wait for standbys with the row locked.
+      // With off, the change would be visible before it is flushed. With on, the commit would wait for
+      // standbys while it holds the lock.
       for (const commit of ['off', 'on']) {
         await session.query(`set synchronous_commit = ${commit}`);
         await session.query('begin');
@@ -78,7 +79,7 @@ describe('a transaction that holds the row of the registry', { concurrency: fals
     });
   }
 
-  test('of a superuser ends by itself, and the worker that waits for it says for whom', async (context) => {
+  test('times out even for a superuser, and the waiting worker names the blocking session', async (context) => {
     if (installation.major < 15) return context.skip('a worker is superuser there');
     await servers.master.query(grantsFor(keeperRole, { withoutPassword: true }));
     const psql = await client();
@@ -100,7 +101,7 @@ describe('a transaction that holds the row of the registry', { concurrency: fals
     await assert.rejects(psql.query('commit'));
   });
 
-  test('is written while a client that notifies waits for standbys', async () => {
+  test('commits while a client that notifies waits for standbys', async () => {
     const [client1, worker] = [await client(), await client()];
     const setNames = async (change: string) => {
       await servers.master.query(`alter system ${change}`);
@@ -108,7 +109,7 @@ describe('a transaction that holds the row of the registry', { concurrency: fals
     };
     await setNames(`set synchronous_standby_names = 'away'`);
     try {
-      // The checkpointer switches waiting on, and takes a reload in before its next checkpoint.
+      // The checkpointer enables the waiting, and processes a reload before its next checkpoint.
       await until('the names show', async () => {
         const { rows } = await client1.query('show synchronous_standby_names');
         return rows[0]?.synchronous_standby_names === 'away';
@@ -134,7 +135,7 @@ describe('a transaction that holds the row of the registry', { concurrency: fals
     }
   });
 
-  test('keeps a shorter bound of its own, and a worker keeps its session', async () => {
+  test('keeps a shorter timeout of its own, and a worker keeps its session', async () => {
     const session = await client();
     const idle = async () => {
       await session.query('begin');

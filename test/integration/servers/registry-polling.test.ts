@@ -1,6 +1,6 @@
 /**
- * indirect_polling and the status view on real servers without workers: the answers of a healthy, a dead, a frozen and a
- * broken server, asked on the master and on a standby.
+ * indirect_polling and the status view on real servers without workers. A healthy, a dead, a hung and a
+ * broken server are polled from the master and from a standby.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -18,7 +18,9 @@ const servers = new RegistryServers();
 const conninfo = (name: string) => servers.get(name).conninfo();
 /** Before PostgreSQL 15 a worker is superuser. */
 const roles = installation.major >= 15 ? ['postgres', keeperRole] : ['postgres'];
-/** keepalive_time of the servers is 1 s; the rest is for a busy machine, far from any timeout of TCP. */
+/**
+ * The servers' keepalive_time is 1 s. The rest is slack for a busy machine, and far below any TCP timeout.
+ */
 const boundMs = 15_000;
 
 async function poll(from: string, target: string | null, role = 'postgres'): Promise<boolean | undefined> {
@@ -72,7 +74,7 @@ describe('indirect_polling', { concurrency: false }, () => {
     });
   }
 
-  test('is false, and soon so, for a frozen server, whatever its own connect_timeout; true when it is thawed', async () => {
+  test('is false in time for a hung server, whatever connect_timeout says, and true once it runs again', async () => {
     const frozen = conninfo('n2');
     servers.get('n2').freeze();
     try {
@@ -93,7 +95,7 @@ describe('indirect_polling', { concurrency: false }, () => {
     for (const role of roles) assert.equal(await poll('n1', frozen, role), true);
   });
 
-  test('is false on a standby for its frozen master', async () => {
+  test('is false on a standby for its hung master', async () => {
     servers.master.freeze();
     try {
       const polls = roles.map((role) => poll('n2', conninfo('n1'), role));
@@ -117,7 +119,7 @@ describe('indirect_polling', { concurrency: false }, () => {
     });
   }
 
-  test('leaves no connection behind, whatever came of it', async () => {
+  test('leaves no connection behind, whatever the result', async () => {
     const broken = await BrokenServer.start('never answers a query');
     const client = await servers.master.connect();
     try {
@@ -142,7 +144,7 @@ describe('indirect_polling', { concurrency: false }, () => {
     }
   });
 
-  test('takes a time of its own, which must be one', async () => {
+  test('accepts a timeout, and refuses an invalid one', async () => {
     const poller = (timeout: string) =>
       servers.master.query(`select pgkeeper.indirect_polling($1, ${timeout}) as answers`, [conninfo('n2')]);
     assert.deepEqual(await poller('2000'), [{ answers: true }]);
@@ -150,9 +152,9 @@ describe('indirect_polling', { concurrency: false }, () => {
       assert.match((await refusal(poller(timeout))).message, /^timeout_ms must be at least 1$/);
   });
 
-  // Before 16 dblink lets nobody interrupt it while it connects.
+  // Before PostgreSQL 16, dblink cannot be interrupted while it connects.
   if (installation.major >= 16) {
-    test('that is cancelled says nothing about the server', async () => {
+    test('gives no result when it is cancelled', async () => {
       const broken = await BrokenServer.start('accepts only');
       const client = await servers.master.connect();
       try {
@@ -208,7 +210,7 @@ describe('the view status', { concurrency: false }, () => {
   const known = { timeline: 1, has_lsn: true, lag_bytes: '0' };
   const unknown = { timeline: null, has_lsn: false, lag_bytes: null };
 
-  /** A session that shows itself as a worker's does. */
+  /** A session with the application_name of a worker. */
   async function show(applicationName: string, statement = 'select'): Promise<pg.Client> {
     const client = await servers.master.connect();
     await client.query(`select set_config('application_name', $1, false)`, [applicationName]);
@@ -216,7 +218,7 @@ describe('the view status', { concurrency: false }, () => {
     return client;
   }
 
-  test('shows on the master what streams from it, and no worker as unreachable', async () => {
+  test('shows the streaming standbys on the master, and a node without a worker as unreachable', async () => {
     for (const role of roles) {
       assert.deepEqual(await rowsWithoutLag('n1', role), [
         { ...master, ...known, state: 'unreachable' },
@@ -225,7 +227,7 @@ describe('the view status', { concurrency: false }, () => {
     }
   });
 
-  test('shows the state a worker’s session tells, since when, and who holds the vote', async () => {
+  test('shows the state of each worker, when it began, and who holds the vote', async () => {
     await servers.master.query(
       `insert into pgkeeper.node_state (name, state) values ('n1', 'master:ready'), ('n2', 'standby:connected')`,
     );
@@ -245,7 +247,7 @@ describe('the view status', { concurrency: false }, () => {
     }
   });
 
-  test('finds the session of a name that does not fit beside its state', async () => {
+  test('finds the session of a node whose name is truncated in application_name', async () => {
     const long = `n${'0'.repeat(62)}`;
     await servers.master.query(
       `${byHand} insert into pgkeeper.node_info (name, conninfo) values ('${long}', 'host=c')`,
@@ -259,7 +261,7 @@ describe('the view status', { concurrency: false }, () => {
     }
   });
 
-  test('works on a standby whose master is frozen, and on one that is all alone', async () => {
+  test('works on a standby whose master is hung, and on an isolated one', async () => {
     servers.master.freeze();
     try {
       for (const role of roles)

@@ -1,4 +1,4 @@
-/** A promoted server takes no change of people before the row of its epoch (decision (m)). */
+/** A promoted server refuses an operator's changes until its new epoch is written. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { refusal } from '../../support/refusal.js';
@@ -18,7 +18,7 @@ before(async () => {
 });
 after(() => servers.remove());
 
-test('functions and statements by hand are refused, and nothing of them is stored', async () => {
+test('functions and manual statements are refused, and store nothing', async () => {
   const earlier = await registry();
   for (const change of [
     setPriority(5),
@@ -28,13 +28,13 @@ test('functions and statements by hand are refused, and nothing of them is store
   assert.deepEqual(await registry(), earlier);
 });
 
-test('the setting that the refusal names lets its session through', async () => {
+test('the setting that the hint names allows the change in that session', async () => {
   const earlier = await registry();
   await onPromoted(`set pg_keeper.edit_promoted = on; ${setPriority(6)}`);
   assert.notDeepEqual(await registry(), earlier);
 });
 
-test('the worker writes its row, and from then on people do', async () => {
+test('the worker can write the new epoch, and operators can make changes afterwards', async () => {
   await refusal(onPromoted(setPriority(7)));
   await onPromoted(`set application_name = 'pgk standby:electing n2';
     update pgkeeper.cluster_state set epoch = 2, promotions = promotions || '{"timeline": 2, "id": "x"}'`);

@@ -1,6 +1,6 @@
 /**
- * Who may do what: nobody without a grant, the workers' role with those of deploy/grants.sql and no more, with a password
- * or without. PostgreSQL 15 and newer; on 14 a worker is superuser.
+ * Privileges: a role without grants has none, and the workers' role has exactly those of deploy/grants.sql,
+ * with or without a password. Needs PostgreSQL 15 or newer; on 14 a worker is a superuser.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -21,12 +21,12 @@ const servers = new RegistryServers();
 
 before(async () => {
   await servers.create(['n1', 'n2']);
-  // As on many hardened databases; dblink is there.
+  // Many hardened databases do this. dblink is installed in that schema.
   await servers.master.query('revoke all on schema public from public');
 });
 after(() => servers.remove());
 
-/** Every privilege a role was given by name, on anything, and what it is a member of. */
+/** Every privilege granted directly to a role, and its memberships. */
 async function privilegesOf(role: string): Promise<readonly string[]> {
   const rows = await servers.master.query<{ privilege: string }>(
     `with r as (select * from pg_roles where rolname = $1)
@@ -46,7 +46,7 @@ async function privilegesOf(role: string): Promise<readonly string[]> {
 }
 
 describe('without a grant', { concurrency: false }, () => {
-  test('nobody gets into the schema', async () => {
+  test('no role can use the schema', async () => {
     const denied = /^permission denied for schema pgkeeper$/;
     for (const statement of [
       'select * from pgkeeper.node_info',
@@ -61,7 +61,7 @@ describe('without a grant', { concurrency: false }, () => {
     }
   });
 
-  test('and even within the schema there is nothing for PUBLIC', async () => {
+  test('no object in the schema is granted to PUBLIC', async () => {
     await servers.master.query('grant usage on schema pgkeeper to stranger');
     const open = await servers.master.query<{ object: string }>(
       `select c.oid::regclass::text as object from pg_class c
@@ -105,14 +105,14 @@ if (installation.major >= 15) {
     test('asks for a role and for the registry, and changes nothing without them', async () => {
       const statement = grantsFor('nobody', { withoutPassword: false });
       const without = statement.replace(/^set pg_keeper.grant_to.*$/m, '');
-      assert.match((await refusal(servers.master.query(without))).message, /^give the role: psql -v role=/);
+      assert.match((await refusal(servers.master.query(without))).message, /^no role was given; run: psql -v role=/);
       await servers.master.query('create database bare');
       const { message } = await refusal(servers.master.query(statement, [], 'postgres', 'bare'));
       assert.match(message, /^the pgkeeper objects are not in this database/);
       assert.deepEqual(await servers.master.query(`select from pg_roles where rolname = 'nobody'`), []);
     });
 
-    test('may be run again, and adds the right to connect without a password only when told to', async () => {
+    test('may be run again, and grants connections without a password only on request', async () => {
       const grant = (withoutPassword: boolean) =>
         servers.master.query(grantsFor(keeperRole, { withoutPassword }));
       await grant(false);
@@ -136,7 +136,7 @@ if (installation.major >= 15) {
         });
       const missing = run();
       assert.equal(missing.status, 3);
-      assert.match(missing.stderr, /give the role: psql -v role=pgkeeper -f grants\.sql/);
+      assert.match(missing.stderr, /no role was given; run: psql -v role=pgkeeper -f grants\.sql/);
 
       const guarded = run('-v', `role=${role}`);
       assert.equal(guarded.status, 0, guarded.stderr);
@@ -147,7 +147,7 @@ if (installation.major >= 15) {
     });
   });
 
-  /** Every right a role was given by name, as it is taken away and given back. */
+  /** Every privilege granted directly to a role, in the form that REVOKE and GRANT take. */
   const rightsOf = (role: string) =>
     servers.master.query<{ revoke: string; grant: string }>(
       `select format('revoke %s from %I', what, $1) as revoke, format('grant %s to %I', what, $1) as grant from (
@@ -161,7 +161,7 @@ if (installation.major >= 15) {
       [role],
     );
 
-  test('pgkeeper check misses each right that deploy/grants.sql gives, and nothing else', async () => {
+  test('pgkeeper check reports each missing right of deploy/grants.sql, and nothing else', async () => {
     await servers.master.query(grantsFor('checked', { withoutPassword: false }));
     const missing = () => servers.master.query(missingRightsSql, [], 'checked');
     assert.deepEqual(await missing(), []);
@@ -177,7 +177,7 @@ if (installation.major >= 15) {
   describe('the role of the workers', { concurrency: false }, () => {
     const conninfo = (name: string) => servers.get(name).conninfo(keeperRole);
 
-    test('does everything there is to do with the registry', async () => {
+    test('can perform every operation on the registry', async () => {
       const own = (text: string) => servers.master.query(text, [], keeperRole);
       await servers.add('n1', conninfo('n1'), servers.master, keeperRole);
       await servers.untilStreaming('n2');
@@ -201,7 +201,7 @@ if (installation.major >= 15) {
       assert.equal(await servers.del('n2', servers.master, keeperRole), true);
     });
 
-    test('changes the settings it needs and no others, and ends no session of a superuser', async () => {
+    test('can change only the settings that it needs, and cannot terminate a superuser', async () => {
       const denied = async (text: string, message: RegExp) =>
         assert.match((await refusal(servers.master.query(text, [], keeperRole))).message, message);
       for (const name of [
@@ -229,7 +229,7 @@ if (installation.major >= 15) {
       }
     });
 
-    test('needs a password in every conninfo where it was not trusted to connect without, and says so', async () => {
+    test('needs a password in every conninfo unless it may connect without one, and the error says so', async () => {
       await servers.master.query(`${byHand} delete from pgkeeper.node_info`);
       const add = (name: string, target: string) =>
         asGuarded('select pgkeeper.add_node($1, $2)', [name, target]);
@@ -237,7 +237,7 @@ if (installation.major >= 15) {
         () => add('n1', servers.master.conninfo('guarded')),
         installation.major < 16
           ? /^the server does not answer: /
-          : /^cannot ask another server within a bound/,
+          : /^cannot query another server with a timeout/,
       );
       assert.match(text, /a role that is not superuser (for|needs) a password in the conninfo/i);
       await add('n1', servers.secretConninfo('n1', 'guarded'));
@@ -253,7 +253,7 @@ if (installation.major >= 15) {
       assert.deepEqual(await asGuarded(`select pgkeeper.del_node('n2') as done`), [{ done: true }]);
     });
 
-    test('typed into a statement that fails a conninfo stays out of the log, and what fails next is logged', async () => {
+    test('keeps the conninfo of a failing statement out of the log, and the next failure is logged', async () => {
       const secret = 'host=127.0.0.1 port=1 user=x password=hush';
       for (const role of ['postgres', keeperRole]) {
         const client = await servers.master.connect(role);

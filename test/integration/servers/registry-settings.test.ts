@@ -1,4 +1,4 @@
-/** Configuration files and their values mean to pgkeeper what they mean to a real server. */
+/** pgkeeper reads configuration files and their values as a real server does. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * The tables of the registry by themselves: what they refuse even to a direct edit, how the version counts, who is notified,
- * the times of events. One server, no standby, no worker.
+ * The registry's tables on one server without workers: refused edits, version counting, notifications and the
+ * times of events.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -29,7 +29,10 @@ async function versionAndEpoch(): Promise<{ readonly version: number; readonly e
   return { version: Number(row?.version), epoch: Number(row?.epoch) };
 }
 
-/** Runs the statements in one session and gives the payloads that came of them; a marker behind them shows that all have come. */
+/**
+ * Runs the statements in one session and returns the NOTIFY payloads. A final marker shows that all have
+ * arrived.
+ */
 async function notifiedBy(...statements: readonly string[]): Promise<readonly string[]> {
   const [listener, client] = [await servers.master.connect(), await servers.master.connect()];
   const payloads: string[] = [];
@@ -93,7 +96,7 @@ describe('the tables refuse', { concurrency: false }, () => {
     );
   }
 
-  test('nothing of a master that moves in two steps', async () => {
+  test('nothing when is_master moves in two steps', async () => {
     await sql(`begin; update pgkeeper.node_info set is_master = false where is_master;
       update pgkeeper.node_info set is_master = true where name = 'n2'; commit`);
     const masters = await sql('select name from pgkeeper.node_info where is_master');
@@ -145,7 +148,7 @@ describe('every change', { concurrency: false }, () => {
     });
   }
 
-  test('by add_node notifies, and the last word is what is stored', async () => {
+  test('by add_node notifies, and the last notification matches the stored version', async () => {
     const payloads = await notifiedBy(
       `select pgkeeper.add_node('n1', '${servers.master.conninfo()} password=hush')`,
     );
@@ -163,7 +166,7 @@ describe('every change', { concurrency: false }, () => {
     assert.deepEqual(await servers.stored(), earlier);
   });
 
-  test('is told again by indirect_kill, which changes nothing; other signals are refused', async () => {
+  test('is notified again by indirect_kill, which changes nothing; other signals are refused', async () => {
     const earlier = await servers.stored();
     const now = JSON.stringify(await versionAndEpoch());
     for (const signal of ['SIGUSR1', 'SIGUSR2', 'sigusr1'])
@@ -175,7 +178,7 @@ describe('every change', { concurrency: false }, () => {
       ['null', /^unknown signal NULL$/],
     ] as const) {
       const { hint } = await servers.refused(() => sql(`select pgkeeper.indirect_kill(${signal})`), message);
-      assert.match(hint, /^Allowed are 'SIGUSR1' and 'SIGUSR2'/);
+      assert.match(hint, /^Give 'SIGUSR1' or 'SIGUSR2'/);
     }
   });
 });
@@ -189,7 +192,7 @@ describe('node_info of a running cluster', { concurrency: false }, () => {
   });
   after(() => sql(`${byHand} ${gone}; ${byHand} delete from pgkeeper.witness_info`));
 
-  test('is not changed by hand, and the function for it is named', async () => {
+  test('refuses manual changes, and names the function to use', async () => {
     const earlier = await servers.stored();
     for (const [statement, message, hint] of editsByHand) {
       const refused = await refusal(sql(statement));
@@ -201,7 +204,7 @@ describe('node_info of a running cluster', { concurrency: false }, () => {
     assert.deepEqual(await servers.stored(), earlier);
   });
 
-  test('is changed by hand where that is meant, in a conninfo, and where it is not in force', async () => {
+  test('allows manual changes with the override, of conninfo, and in an inactive registry', async () => {
     await sql(`update pgkeeper.node_info set conninfo = 'host=bb' where name = 'n2'`);
     await sql(`update pgkeeper.witness_info set conninfo = 'host=ww' where name = 'w'`);
     for (const opened of [
@@ -214,7 +217,7 @@ describe('node_info of a running cluster', { concurrency: false }, () => {
     assert.equal((await servers.nodes()).length, 2, 'rolled back');
   });
 
-  test('is changed by a worker of 0.1.0, which is known by the name of its session only', async () => {
+  test('accepts changes from a 0.1.0 worker, which is recognised by its application_name', async () => {
     const next = async (is: boolean) =>
       sql(`begin; set local application_name = 'pgk master:connected n1';
         update pgkeeper.node_info set is_nextmaster = ${is} where name = 'n2'; commit`);
@@ -223,7 +226,7 @@ describe('node_info of a running cluster', { concurrency: false }, () => {
     await next(false);
   });
 
-  test('is open to a function for as long as it runs', async () => {
+  test('is writable for a function only while it runs', async () => {
     await sql(`${byHand} insert into pgkeeper.node_info (name, conninfo) values ('n3', 'host=c')`);
     const both = `begin; select pgkeeper.del_node('n3'); ${gone}; commit`;
     await servers.refused(() => sql(both), /^node "n2" cannot be removed by DELETE$/);
@@ -241,7 +244,7 @@ describe('what is written', { concurrency: false }, () => {
     }
   }
 
-  test('the worker names the next master, or nobody, and an unchanged verdict changes nothing', async () => {
+  test('the worker sets or clears the next master, and repeating that changes nothing', async () => {
     await sql(
       `${byHand} insert into pgkeeper.node_info (name, conninfo) values ('n2', 'host=b'), ('n3', 'host=c')`,
     );
@@ -263,7 +266,7 @@ describe('what is written', { concurrency: false }, () => {
     }
   });
 
-  test('an event has the time of its decision, though it was written later and with others', async () => {
+  test('an event has the time of its decision, even if it was written later in a batch', async () => {
     const agesMs = [3_600_000, 60_000, 0];
     const details = { role: 'a master' };
     const records = agesMs.map(
@@ -289,7 +292,7 @@ describe('what is written', { concurrency: false }, () => {
     ]);
   });
 
-  test('since when a state holds: until another is reported, or the worker came to it anew', async () => {
+  test('the start time of a state stays until another state is reported, or the worker re-enters it', async () => {
     const since = async (codes: readonly ReasonCode[], state = 'standby:connected') => {
       const records = codes.map(
         (code) => ({ code, at: performance.now(), epoch: 7, again: false, details: {} }) as const,

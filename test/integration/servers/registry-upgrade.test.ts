@@ -186,7 +186,7 @@ for (const release of releases)
       assert.deepEqual(await catalogOf(server, named('at_once')), await catalogOf(server, 'fresh_migration'));
     });
 
-    test('the way back leads to the old objects, and all of it away leaves what was there before', async () => {
+    test('a downgrade restores the old objects, and a full removal restores the earlier state', async () => {
       await newDatabase(named('back'));
       await sql(named('back'), 'create extension dblink');
       const earlier = await objectsIn(server, named('back'));
@@ -200,7 +200,7 @@ for (const release of releases)
       assert.deepEqual(await objectsIn(server, named('back')), earlier);
     });
 
-    test('gives roles that may use the old objects the same on the new ones, and nobody else anything', async () => {
+    test('roles with rights on the old objects get the same on the new ones, and other roles get none', async () => {
       await newDatabase(named('granted'));
       await migrateToFormer(named('granted'));
       await sql(
@@ -231,7 +231,7 @@ for (const release of releases)
         await server.connect('postgres', named('locks')),
       ];
       try {
-        // As a worker that writes, and is slow.
+        // Act like a worker in the middle of a slow write.
         await busy.query('begin; update pgkeeper.cluster_state set epoch = epoch + 1');
         await upgrade.query(`set lock_timeout = '5s'; begin`);
         await upgrade.query(migrationsAfter(release.count).up);

@@ -1,6 +1,6 @@
 /**
- * src/postgres/tables.ts against an installed registry. Between the two stands the list below: the compiler compares it with the
- * types, the test with the server, so neither can move alone.
+ * Compares src/postgres/tables.ts with an installed registry. The compiler checks the list below against the
+ * types, and the test checks it against the server, so neither can change alone.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -135,7 +135,7 @@ describe('the types of the registry', { concurrency: false }, () => {
   before(() => servers.create(['n1']));
   after(() => servers.remove());
 
-  test('name every table and view there is', async () => {
+  test('cover every table and view', async () => {
     const rows = await servers.master.query<{ table_name: string }>(
       `select table_name from information_schema.tables where table_schema = 'pgkeeper' order by 1`,
     );
@@ -164,7 +164,7 @@ describe('the types of the registry', { concurrency: false }, () => {
     });
   }
 
-  test('are what a query gives', async () => {
+  test('match what a query returns', async () => {
     const conninfo = servers.master.conninfo();
     await servers.add('n1', conninfo);
     const { host, port } = servers.master;

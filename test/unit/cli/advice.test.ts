@@ -1,4 +1,7 @@
-/** What the registry's functions say, as it is told to who runs a command; and what is said before work on a node. */
+/**
+ * How the advice of the SQL functions is rewritten for the command line, and the warnings that commands give
+ * before work on a node.
+ */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +16,7 @@ import { CommandFailure } from '../../../src/cli/terminal/exit-codes.js';
 import { Refusals } from '../../../src/cli/terminal/refusals.js';
 import { clusterOf, gone, voterOf } from '../../support/cluster-looks.js';
 
-const translations: readonly (readonly [said: string, told: string])[] = [
+const translations: readonly (readonly [sql: string, advice: string])[] = [
   ["first: SELECT pgkeeper.del_node('n2');", 'first: pgkeeper del-node n2'],
   ["SELECT pgkeeper.del_witness('w'); first.", 'pgkeeper del-witness w first.'],
   ['Register it: SELECT pgkeeper.add_node(...).', 'Register it: pgkeeper add-node NAME CONNINFO.'],
@@ -29,7 +32,7 @@ const translations: readonly (readonly [said: string, told: string])[] = [
   ],
   ["SELECT pgkeeper.set_maintenance('n2', false)", 'pgkeeper maintenance n2 off'],
   ["SELECT pgkeeper.set_priority('n2', 5)", 'pgkeeper priority n2 5'],
-  // As a shell takes them.
+  // Arguments are quoted for the shell.
   ["SELECT pgkeeper.del_node('o''neil (1), b');", "pgkeeper del-node 'o'\\''neil (1), b'"],
   ["SELECT pgkeeper.del_node(E'a\\\\b');", "pgkeeper del-node 'a\\b'"],
   ['pgkeeper.del_node, then pgkeeper.add_node.', 'pgkeeper del-node, then pgkeeper add-node.'],
@@ -39,21 +42,21 @@ const translations: readonly (readonly [said: string, told: string])[] = [
     'pgkeeper add-node writes, and a standby takes no writes',
   ],
   ['pgkeeper.requests shows what becomes of it.', 'pgkeeper status shows it.'],
-  // What is no advice to call a function stays as it is.
+  // Text that does not advise a function call is unchanged.
   [
     'Empty it with DELETE FROM pgkeeper.node_info; then go on',
     'Empty it with DELETE FROM pgkeeper.node_info; then go on',
   ],
   ['node "n2" is registered already', 'node "n2" is registered already'],
 ];
-for (const [said, told] of translations)
-  test(`told to who runs a command: ${told}`, () => {
-    assert.equal(asCommandAdvice(said), told);
+for (const [sql, advice] of translations)
+  test(`SQL advice becomes: ${advice}`, () => {
+    assert.equal(asCommandAdvice(sql), advice);
   });
 
 const functions = fileURLToPath(new URL('../../../../extension/sql/functions/', import.meta.url));
 
-/** Every literal of a function's hints; a call with a value in it is completed as format() would. */
+/** Every literal in a function's hints, with %L filled in as format() would. */
 function hintsIn(sql: string): readonly string[] {
   return [...sql.matchAll(/\bhint = ((?:.|\n)*?);\n/g)].flatMap(([, expression = '']) =>
     [...expression.matchAll(/'((?:[^']|'')*)'/g)].map(([, text = '']) =>
@@ -62,19 +65,19 @@ function hintsIn(sql: string): readonly string[] {
   );
 }
 
-test('no hint of the functions tells who runs a command to call a function', () => {
+test('no rewritten hint advises calling an SQL function', () => {
   const hints = readdirSync(functions).flatMap((name) =>
     hintsIn(readFileSync(join(functions, name), 'utf8')),
   );
   assert.ok(
     hints.some((hint) => /SELECT pgkeeper\.add_node/.test(hint)),
-    'they are read',
+    'the hints were found',
   );
   for (const hint of hints)
     assert.doesNotMatch(asCommandAdvice(hint), /pgkeeper\.\w+ ?\(|pgkeeper\.(add|del|set)_/);
 });
 
-test('message, detail and hint of a failure are told so', () => {
+test('the message, detail and hint of an SQL error are all rewritten', () => {
   const error = Object.assign(new Error('set_priority: 2000000 is out of range'), {
     code: '22023',
     detail: 'pgkeeper.add_node comes first',
@@ -85,7 +88,7 @@ test('message, detail and hint of a failure are told so', () => {
   assert.deepEqual(hints, ['pgkeeper add-node comes first', 'default: the setting of that server counts.']);
 });
 
-test('a right that is missing here is told with the grants; of another server the function says what is missing', () => {
+test('a missing privilege gets the hint about grants.sql, unless the function gives its own hint', () => {
   const denied = Object.assign(new Error('permission denied for view status'), { code: '42501' });
   assert.match(sqlFailure(denied).hints.join(), /deploy\/grants\.sql/);
   const there = Object.assign(new Error('the user of the conninfo may not see it'), {
@@ -95,7 +98,7 @@ test('a right that is missing here is told with the grants; of another server th
   assert.deepEqual(sqlFailure(there).hints, ['On the witness: GRANT pg_monitor TO that user.']);
 });
 
-test('who runs on a standby what the master must do is led to it, without its password', () => {
+test('a master-only command on a standby shows how to reach the master, without its password', () => {
   const n1 = { ...voterOf('n1', 1), conninfo: "host=10.0.0.1 password='hush hush' user=pgkeeper" };
   const nodes = [n1, voterOf('n2', 2)];
   const { message, hints, exitCode } = notOnStandby(clusterOf({}, { voters: nodes, nodes }), 'pause');
@@ -104,7 +107,7 @@ test('who runs on a standby what the master must do is led to it, without its pa
   assert.equal(exitCode, 4);
 });
 
-test('where nobody is master, nobody is sent to the last one', () => {
+test('without a master, the hint does not point to the former master', () => {
   const lost = notOnStandby(clusterOf({ n1: { failure: gone } }), 'switchover');
   assert.match(lost.message, /^there is no master now, .*: n1, the last one, does not answer \(/);
   assert.match(lost.hints.join(), /pgkeeper explain.*pgkeeper failover/);
@@ -112,7 +115,7 @@ test('where nobody is master, nobody is sent to the last one', () => {
   assert.match(fenced.message, /: n1, the last one, is a standby now$/);
 });
 
-test('what speaks against every standby is said once', () => {
+test('a reason that applies to every standby is reported once', () => {
   assert.equal(
     saidOnce(
       'n2 does not answer; without n1 there is no majority; n3 does not answer; without n1 there is no majority',
@@ -121,11 +124,11 @@ test('what speaks against every standby is said once', () => {
   );
 });
 
-test('what stands against a command is told together; the command line counts first, then what is refused', async () => {
+test('failed preconditions are reported together; a usage error decides the exit code, then a refusal', async () => {
   const refuse = (exitCode: 2 | 3 | 4, message: string) => () => {
-    throw new CommandFailure(exitCode, message, [`mend ${message}`]);
+    throw new CommandFailure(exitCode, message, [`fix ${message}`]);
   };
-  const told = async (...parts: readonly (() => unknown)[]) => {
+  const failureOf = async (...parts: readonly (() => unknown)[]) => {
     const found = new Refusals();
     for (const part of parts) await found.gather(part);
     try {
@@ -135,22 +138,22 @@ test('what stands against a command is told together; the command line counts fi
     }
     return null;
   };
-  assert.equal(await told(() => 1), null);
-  assert.equal((await told(refuse(3, 'a')))?.message, 'a', 'one alone stays as it is');
-  const both = await told(refuse(3, 'a'), refuse(4, 'b'));
+  assert.equal(await failureOf(() => 1), null);
+  assert.equal((await failureOf(refuse(3, 'a')))?.message, 'a', 'a single failure is unchanged');
+  const both = await failureOf(refuse(3, 'a'), refuse(4, 'b'));
   assert.equal(both?.exitCode, 4);
   assert.deepEqual(
     [both.message, ...both.hints],
-    ['2 problems prevent this:', '- a', '  mend a', '- b', '  mend b'],
+    ['2 problems prevent this:', '- a', '  fix a', '- b', '  fix b'],
   );
-  assert.equal((await told(refuse(3, 'a'), refuse(4, 'b'), refuse(2, 'c')))?.exitCode, 2);
+  assert.equal((await failureOf(refuse(3, 'a'), refuse(4, 'b'), refuse(2, 'c')))?.exitCode, 2);
   const broken = () => {
     throw new TypeError('a mistake of the program');
   };
-  await assert.rejects(told(broken), TypeError);
+  await assert.rejects(failureOf(broken), TypeError);
 });
 
-test('before work on a node it is said which votes are missing, and whether a majority is left without it', () => {
+test('before work on a node, the missing votes and the remaining majority are reported', () => {
   assert.equal(missingVotes(clusterOf(), 'n2'), null);
   const unheld = clusterOf({ n3: { look: { voteHolder: null } } });
   assert.match(

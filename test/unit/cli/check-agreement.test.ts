@@ -1,4 +1,4 @@
-/** What `check` says of settings that every node must have alike. */
+/** What `check` reports about settings that must agree on all nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Finding } from '../../../src/cli/cluster/finding.js';
@@ -17,13 +17,13 @@ const usual: ShownSettings = {
   quorum: 'auto',
 };
 
-/** By the files of n1 (the master), n2 and n3. */
-function wished(...wishes: readonly (string | null)[]): readonly Finding[] {
+/** The arguments are the values in the configuration files of n1 (the master), n2 and n3. */
+function findingsFor(...wishes: readonly (string | null)[]): readonly Finding[] {
   const facts = wishes.map((syncWish, i) => factsOfServer(`n${i + 1}`, { syncWish }));
   return findingsOfAgreement(clusterOf(), facts).filter(({ level }) => level !== 'ok');
 }
 
-test('a worker shows what it goes by, and what is cut or of an older release shows nothing', () => {
+test('a worker publishes its settings; truncated text and older releases give none', () => {
   const longest = { ...usual, keepaliveTimeMs: 60_000.5, leaseTtlMs: 120_000, quorum: 'strict' } as const;
   for (const settings of [usual, longest]) {
     const name = nameThatShows(settings);
@@ -35,50 +35,50 @@ test('a worker shows what it goes by, and what is cut or of an older release sho
   assert.equal(shownSettingsOf(null), null);
 });
 
-test('T of a worker counts as it is, whatever its server shows', () => {
+test('the failover timeout of the worker counts, not that of its server', () => {
   const short = { ...usual, keepaliveTimeMs: 1000, leaseTtlMs: 2000 };
   const cluster = clusterOf({ n2: { look: { workerSettings: short } } });
   const [found] = findingsOfAgreement(cluster, []);
   assert.equal(found?.level, 'problem');
-  assert.match(found?.text ?? '', /lease_ttl is 10s on n1, but the failover timeout T is only 3s on n2/);
+  assert.match(found?.text ?? '', /lease_ttl is 10s on n1, but the failover timeout \(.*\) is only 3s on n2/);
   assert.match(found?.mend ?? '', /a flag, the environment or a --config file/);
   assert.equal(forecastOf(cluster).outage?.failover_time_ms, 3000);
 });
 
-test('a worker with other settings than `check` was given is told of', () => {
+test('a worker whose settings differ from those of `check` is reported', () => {
   const values = mergeEntries([[{ name: 'node_name', text: 'n2', source: { kind: 'session' } }]]);
   const { settings } = judge(values, { ownConninfo: '', dataDirectory: null });
-  const said = (workerSettings: ShownSettings | null) =>
+  const reported = (workerSettings: ShownSettings | null) =>
     ownWorkerFindings({ settings }, clusterOf({ n2: { look: { workerSettings } } }));
-  assert.deepEqual(said(usual), []);
-  assert.deepEqual(said(null), []);
-  assert.match(said({ ...usual, priority: 0 })[0]?.text ?? '', /: priority 0 \(not 100\)$/);
+  assert.deepEqual(reported(usual), []);
+  assert.deepEqual(reported(null), []);
+  assert.match(reported({ ...usual, priority: 0 })[0]?.text ?? '', /: priority 0 \(not 100\)$/);
 });
 
-test('a setting of the server that its worker has refused stays a problem', () => {
+test('a server setting that the worker has rejected stays a problem', () => {
   const look = { workerSettings: usual, keeperSettings: { lease_ttl: '1h' } };
   const [found] = findingsOfAgreement(clusterOf({ n2: { look } }), []);
   assert.match(found?.text ?? '', /1h must be shorter/);
 });
 
-test('whoever would wish other synchronous standbys than the master is a problem', () => {
-  const [found, ...others] = wished('ANY 1 (n1, n2, n3)', 'FIRST 1 (n1, n2, n3)', 'ANY 1 (n1, n2, n3)');
+test('a standby configured with other synchronous standbys than the master is a problem', () => {
+  const [found, ...others] = findingsFor('ANY 1 (n1, n2, n3)', 'FIRST 1 (n1, n2, n3)', 'ANY 1 (n1, n2, n3)');
   assert.deepEqual(others, []);
   assert.equal(found?.level, 'problem');
   assert.equal(found?.node, 'n2');
   assert.match(found?.mend ?? '', /of n2: synchronous_standby_names = 'ANY 1 \(n1, n2, n3\)'/);
-  assert.equal(wished('ANY 2 (n1, n2, n3)', 'ANY 1 (n1, n2, n3)', null).length, 1, 'another number');
-  assert.equal(wished('ANY 1 (n1, n2, n3)', 'ANY 1 (n1, n2)', null).length, 1, 'a name less');
+  assert.equal(findingsFor('ANY 2 (n1, n2, n3)', 'ANY 1 (n1, n2, n3)', null).length, 1, 'another number');
+  assert.equal(findingsFor('ANY 1 (n1, n2, n3)', 'ANY 1 (n1, n2)', null).length, 1, 'a name less');
 });
 
-test('another spelling, a list that leaves its own server out, and no wish at all are none', () => {
-  assert.deepEqual(wished('ANY 1 (n1, n2, n3)', 'any 1 (n3,"n1", N2)', null), []);
-  assert.deepEqual(wished('ANY 1 (n2, n3)', 'ANY 1 (n1, n3)', 'ANY 1 (n1, n2)'), []);
-  assert.deepEqual(wished('n2', 'n1', ''), []);
-  assert.deepEqual(wished(null, null, null), []);
+test('another spelling, a list without the node itself and an empty setting are not problems', () => {
+  assert.deepEqual(findingsFor('ANY 1 (n1, n2, n3)', 'any 1 (n3,"n1", N2)', null), []);
+  assert.deepEqual(findingsFor('ANY 1 (n2, n3)', 'ANY 1 (n1, n3)', 'ANY 1 (n1, n2)'), []);
+  assert.deepEqual(findingsFor('n2', 'n1', ''), []);
+  assert.deepEqual(findingsFor(null, null, null), []);
 });
 
-test('PgBouncers that not every server names are a warning, without their passwords', () => {
+test('differing PgBouncer lists are a warning that shows no password', () => {
   const names = (pgbouncer: string) => ({ look: { keeperSettings: { pgbouncer } } });
   const one = 'host=10.0.0.5 port=6432 user=pgkeeper password=secret';
   const two = 'host=10.0.0.6 port=6432 user=pgkeeper';
@@ -94,7 +94,7 @@ test('PgBouncers that not every server names are a warning, without their passwo
   assert.doesNotMatch(JSON.stringify(found), /secret/);
 });
 
-test('clients that only the master lets in are a warning, with the lines that lack elsewhere', () => {
+test('client rules that only the master has are a warning that lists the missing lines', () => {
   const [app, office] = [
     'host app app 10.0.0.0 255.0.0.0 scram-sha-256',
     'host all all 192.168.1.0 255.255.255.0 md5',

@@ -1,4 +1,4 @@
-/** What `check` concludes when a server refuses those who would have to stream from it. */
+/** What `check` reports when a server refuses replication connections from other nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { forecastOf } from '../../../src/cli/cluster/forecast.js';
@@ -19,14 +19,14 @@ function judged(...changes: readonly Partial<Refusal>[]) {
   return judgeFollowing({ refusals: changes.map((change) => ({ ...refusal, ...change })), unverified: [] });
 }
 
-test('nobody refused is well, and it says whose password file was not seen', () => {
-  const said = (...unverified: readonly string[]) =>
+test('without refusals the check passes, and names the hosts whose password file was not tested', () => {
+  const output = (...unverified: readonly string[]) =>
     judgeFollowing({ refusals: [], unverified }).map(({ level, text }) => `${level}: ${text}`);
-  assert.deepEqual(said(), ['ok: every node could follow every other']);
-  assert.match(said('n2', 'n3')[0] ?? '', /^ok: .*as far as this host can tell; .*host of n2 and n3/);
+  assert.deepEqual(output(), ['ok: every node could follow every other']);
+  assert.match(output('n2', 'n3')[0] ?? '', /^ok: .*as far as this host can tell; .*host of n2 and n3/);
 });
 
-test('a server whose pg_hba.conf refuses the others is one problem, with a line for each of them', () => {
+test('a pg_hba.conf that refuses the other nodes is one problem, with a line for each node', () => {
   const [found, ...more] = judged({}, { from: 'n1', fromHost: 'db1.example' });
   assert.deepEqual(more, []);
   assert.deepEqual([found?.level, found?.node], ['problem', 'n2']);
@@ -37,14 +37,14 @@ test('a server whose pg_hba.conf refuses the others is one problem, with a line 
   ]);
 });
 
-test('lines fit IPv6, sockets, and names that need quotes', () => {
+test('the pg_hba.conf lines handle IPv6, sockets and names that need quotes', () => {
   const lineOf = (change: Partial<Refusal>) => judged(change)[0]?.mend?.split('\n')[1];
   assert.equal(lineOf({ fromHost: 'fd00::3' }), 'host replication replicator fd00::3/128 md5');
   assert.equal(lineOf({ fromHost: '/tmp' }), 'local replication replicator md5');
   assert.equal(lineOf({ user: 'Rep-1' }), 'host replication "Rep-1" 10.0.0.3/32 md5');
 });
 
-test('a password that is known for the present master alone is mended where it is missing', () => {
+test('a password that is stored only for the current master is to be added where it is missing', () => {
   for (const reason of [
     'fe_sendauth: no password supplied',
     'password authentication failed for user "***"',
@@ -55,17 +55,17 @@ test('a password that is known for the present master alone is mended where it i
   }
 });
 
-test('what only this host was refused is a warning', () => {
+test('a refusal that was seen only from this host is a warning', () => {
   const [found] = judged({ isCertain: false });
   assert.equal(found?.level, 'warning');
   assert.match(found?.mend ?? '', /pgkeeper check on the host of n3/);
 });
 
-test('explain names who refuses the others, and nothing where nobody does', () => {
-  const said = (...changes: readonly Partial<Refusal>[]) =>
+test('explain names a node that refuses the others, and is silent if none does', () => {
+  const output = (...changes: readonly Partial<Refusal>[]) =>
     linesOf(withRefusals(forecastOf(clusterOf()), judged(...changes)))
       .join('\n')
       .replace(/\s+/g, ' ');
-  assert.match(said({}), /Warning: n2 refuses n3, .*it would not be promoted.*pgkeeper check/);
-  assert.doesNotMatch(said(), /Warning/);
+  assert.match(output({}), /Warning: n2 refuses n3, .*it would not be promoted.*pgkeeper check/);
+  assert.doesNotMatch(output(), /Warning/);
 });

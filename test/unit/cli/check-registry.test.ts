@@ -1,11 +1,11 @@
-/** What `check` concludes where node_info and the row the workers decide by differ. */
+/** What `check` reports when node_info and the cluster state differ. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RegisteredNode } from '../../../src/cli/cluster/server-poll.js';
 import { findingsOfCluster } from '../../../src/cli/commands/check/cluster.js';
 import { clusterOf } from '../../support/cluster-looks.js';
 
-/** Texts and mends about the registry when node_info has these rows. */
+/** The texts and fixes of the registry findings when node_info has these rows. */
 function foundIn(change: (rows: readonly RegisteredNode[]) => readonly RegisteredNode[]) {
   const cluster = clusterOf();
   return findingsOfCluster({ ...cluster, registered: change(cluster.registered) }, [], []).filter(
@@ -24,14 +24,14 @@ function only(change: Parameters<typeof foundIn>[0]) {
 const withMaster = (master: string | null) => (rows: readonly RegisteredNode[]) =>
   rows.map((row) => ({ ...row, is_master: row.name === master }));
 
-test('a node_info that agrees is fine', () => {
+test('a node_info that matches the cluster state passes', () => {
   assert.deepEqual(
     foundIn((rows) => rows).map(({ level }) => level),
     ['ok'],
   );
 });
 
-test('a wrong is_master is a problem, with the two statements that mend it', () => {
+test('a wrong is_master is a problem, with the two statements that fix it', () => {
   const wrong = only(withMaster('n2'));
   assert.match(wrong.text, /is_master at n2, but the master of epoch 4 is n1/);
   assert.match(
@@ -41,7 +41,7 @@ test('a wrong is_master is a problem, with the two statements that mend it', () 
   assert.match(only(withMaster(null)).text, /is_master at no node/);
 });
 
-test('a node that only one of the two has is a problem, a renamed one of both', () => {
+test('a node in only one of the two is a problem, and a renamed node is reported for both', () => {
   assert.match(only((rows) => rows.slice(0, 2)).text, /n3 in cluster_state only/);
   const renamed = only((rows) => rows.map((row) => (row.name === 'n3' ? { ...row, name: 'n9' } : row)));
   assert.match(renamed.text, /n9 in node_info only; n3 in cluster_state only/);

@@ -1,4 +1,4 @@
-/** What `check` says of the synchronous set. */
+/** What `check` reports about the synchronous set. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { syncFindings } from '../../../src/cli/commands/check/sync.js';
@@ -11,35 +11,35 @@ function found(of: Partial<Registry>, changes: Readonly<Record<string, NodeChang
   return lines.map(({ level, text, mend }) => `${level}: ${text} -> ${mend}`).join('\n');
 }
 
-test('as many as wished are nothing to speak of', () => {
+test('a complete synchronous set is not reported', () => {
   assert.equal(found({}), '');
 });
 
-test('one of two that is away is a warning with its name', () => {
+test('one missing standby of two is a warning that names it', () => {
   const of = { syncWish: 'ANY 2 (n2, n3)', syncWished: 2, syncMembers: ['n2'] };
   assert.match(found(of), /^warning: commits wait for 1 standby, .* asks for 2 -> let n3 stream again/);
 });
 
-test('a name that is none leaves too few, and nobody is to be brought back', () => {
+test('an unknown name leaves too few standbys, and no node is reported as down', () => {
   const of = { syncWish: 'ANY 2 (n2, n33)', syncWished: 2, syncMembers: ['n2'] };
   assert.match(found(of), /^warning: .* asks for 2 -> it names 1 other registered node: correct the names/);
 });
 
-test('nobody left is a problem', () => {
+test('an empty synchronous set is a problem', () => {
   assert.match(found({ syncNeeded: 0 }), /^problem: .*degraded/);
 });
 
 const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };
 
-test('no synchronous replication is a warning, since it may be meant so, with the line that switches it on', () => {
+test('asynchronous replication is only a warning, with the line that turns sync on', () => {
   assert.match(found(off), /^warning: .* is off: .*synchronous_standby_names = 'ANY 1 \(n1, n2, n3\)'/);
 });
 
-test('names that the workers have not taken over yet are a wish', () => {
+test('a synchronous_standby_names that the workers have not recorded yet counts as configured', () => {
   assert.equal(found(off, { n1: { observation: { names: 'ANY 1 (n2, n3)' } } }), '');
 });
 
-test('k has to cover the largest minority, and the line that sets it is given', () => {
+test('the number of synchronous standbys must cover the largest minority, and the fix sets it', () => {
   const voters = ['n1', 'n2', 'n3', 'n4', "N'5"].map((name, i) => voterOf(name, i + 1));
   const five = { voters, nodes: voters, syncWish: 'ANY 1 (*)', syncMembers: ['n2', 'n3', 'n4', "N'5"] };
   const line = /synchronous_standby_names = 'ANY 2 \(n1, n2, n3, n4, "N''5"\)'/;

@@ -1,4 +1,7 @@
-/** What `check` says where the workers cannot be told apart on the voters, a standby may be counted twice, or commits cannot be held. */
+/**
+ * What `check` reports when workers cannot be reported apart, a standby may be counted twice, or the commit hold
+ * does not work.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Finding } from '../../../src/cli/cluster/finding.js';
@@ -8,17 +11,17 @@ import { traceFindings } from '../../../src/cli/commands/check/traces.js';
 import { clusterOf, factsOfServer, goodSettings, voterOf } from '../../support/cluster-looks.js';
 
 const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };
-const told = (found: readonly Finding[]) =>
+const reported = (found: readonly Finding[]) =>
   found.map(({ level, node, text }) => `${level} ${node}: ${text}`).join('\n');
 
-test('names that differ only where application_name cuts them are a problem with sync off', () => {
+test('names that are equal after truncation in application_name are a problem with sync off', () => {
   const named = (length: number) => ({
     nodes: [1, 2].map((seqno) => voterOf(`${'x'.repeat(length)}${seqno}`, seqno)),
   });
-  const found = (of: object) => told(traceFindings(clusterOf({}, of), []));
+  const found = (of: object) => reported(traceFindings(clusterOf({}, of), []));
   assert.match(
     found({ ...off, ...named(40) }),
-    /^problem x+2: its first 40 characters are those of x+1[^\n]*$/,
+    /^problem x+2: the first 40 characters of its name are those of x+1[^\n]*$/,
   );
   assert.equal(found({ ...off, ...named(39) }), '');
   assert.equal(found(named(40)), '');
@@ -27,22 +30,22 @@ test('names that differ only where application_name cuts them are a problem with
 test('track_activities = off is a warning with sync off', () => {
   const settings = { ...goodSettings, track_activities: { value: 'off', source: 'configuration file' } };
   const facts = [factsOfServer('n1'), factsOfServer('n2', { settings })];
-  assert.match(told(traceFindings(clusterOf({}, off), facts)), /^warning n2: track_activities is off[^\n]*$/);
+  assert.match(reported(traceFindings(clusterOf({}, off), facts)), /^warning n2: track_activities is off[^\n]*$/);
   assert.deepEqual(traceFindings(clusterOf(), facts), []);
 });
 
-test('a standby without slots is a warning where commits wait for two', () => {
+test('a standby without slots is a warning if commits wait for two standbys', () => {
   const slotless = { n2: { look: { keeperSettings: { manage_slots: 'off' } } } };
   const found = (syncWished: number) =>
-    told(slotFindings(clusterOf(slotless, { syncWished }), [factsOfServer('n2')]));
+    reported(slotFindings(clusterOf(slotless, { syncWished }), [factsOfServer('n2')]));
   assert.match(found(2), /^warning n2: manage_slots is off, .* counts twice/);
   assert.equal(found(1), '');
 });
 
-test('commits that no hold stops are a warning with sync off', () => {
+test('commits that bypass the commit hold are a warning with sync off', () => {
   const found = (value: string) => {
     const settings = { ...goodSettings, synchronous_commit: { value, source: 'configuration file' } };
-    return told(commitFindings(factsOfServer('n1', { settings, syncWish: '' })));
+    return reported(commitFindings(factsOfServer('n1', { settings, syncWish: '' })));
   };
   assert.match(found('off'), /^warning n1: synchronous_commit is off: the worker cannot block/);
   assert.equal(found('on'), '');
@@ -54,7 +57,7 @@ test('nodes that differ in hostaddr alone are a problem', () => {
       ...voterOf(`n${seqno}`, seqno),
       conninfo: `host=${host(seqno)} hostaddr=10.0.0.${seqno}`,
     }));
-  const found = (nodes: ReturnType<typeof at>) => told(traceFindings(clusterOf({}, { nodes }), []));
+  const found = (nodes: ReturnType<typeof at>) => reported(traceFindings(clusterOf({}, { nodes }), []));
   assert.match(found(at(() => 'db')), /^problem n2: it has the host and port of n1[^\n]*$/);
   assert.equal(found(at((seqno) => `db${seqno}`)), '');
 });

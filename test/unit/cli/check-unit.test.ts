@@ -25,7 +25,7 @@ function shown(name: string, ...lines: readonly string[]): ServerUnit {
   return unit ?? assert.fail('it is loaded');
 }
 
-test('a unit with the line is fine, before the server or in its own start', () => {
+test('a unit that runs fence-after-boot passes, in ExecStartPre or in ExecStart', () => {
   for (const unit of [
     shown(debian, other, fence, start),
     shown(
@@ -36,7 +36,7 @@ test('a unit with the line is fine, before the server or in its own start', () =
     assert.equal(judgeUnit('n1', data, unit).level, 'ok');
 });
 
-test("Debian's unit without the line is told, with the commands that copy the file again", () => {
+test("Debian's unit without fence-after-boot is reported, with the commands that install the drop-in", () => {
   const { level, text, mend } = judgeUnit('n1', data, shown(debian, start));
   assert.equal(level, 'warning');
   assert.match(text, /postgresql@15-main\.service does not run pgkeeper fence-after-boot/);
@@ -48,13 +48,13 @@ test("Debian's unit without the line is told, with the commands that copy the fi
   assert.equal(reload, 'systemctl daemon-reload');
 });
 
-test('another unit without the line gets a line of its own', () => {
+test('for any other unit, the fix gives the ExecStartPre line', () => {
   const { level, mend } = judgeUnit('n1', '/pg/data', shown('postgresql-16.service', other, start));
   assert.equal(level, 'warning');
   assert.match(mend ?? '', /postgresql-16\.service\.d\/pgkeeper\.conf.* fence-after-boot -D \/pg\/data;/);
 });
 
-test('a line that fails is as good as none', () => {
+test('a fence-after-boot that failed is a warning', () => {
   const ended = (status: string) =>
     judgeUnit(
       'n1',
@@ -69,13 +69,13 @@ test('a line that fails is as good as none', () => {
   assert.match(ended('1').mend ?? '', /^journalctl -u postgresql@15-main\.service/);
 });
 
-test('the main process of a unit is read; a unit that there is not is none', () => {
+test('the main pid of a unit is parsed, and a missing unit gives null', () => {
   assert.equal(shown(debian, start).mainPid, 812);
   assert.equal(shownUnit(debian, 'MainPID=0\nLoadState=not-found'), null);
   assert.equal(shownUnit(debian, ''), null);
 });
 
-test('the service of a process, in both versions of control groups', () => {
+test('the service of a process is found in cgroup v1 and v2', () => {
   const path = '/system.slice/system-postgresql.slice/postgresql@15-main.service';
   assert.equal(unitInCgroup(`0::${path}\n`), debian);
   assert.equal(unitInCgroup(`4:memory:/x.service\n1:name=systemd:${path}\n0::/\n`), debian);
@@ -83,7 +83,7 @@ test('the service of a process, in both versions of control groups', () => {
   assert.equal(unitInCgroup(''), null);
 });
 
-test("Debian's unit is known by where the configuration is", () => {
+test("Debian's unit is derived from the path of postgresql.conf", () => {
   assert.equal(debianUnit('/etc/postgresql/15/main/postgresql.conf'), debian);
   assert.equal(debianUnit('/var/lib/pgsql/16/data/postgresql.conf'), null);
 });

@@ -39,7 +39,7 @@ function only(findings: readonly Finding[]): Finding {
   return findings[0] ?? assert.fail();
 }
 
-test('a server that has all it needs has no problem and no warning', () => {
+test('a correctly configured server has no problem and no warning', () => {
   assert.deepEqual(judged({}), []);
   assert.deepEqual(judged({}, 'n1', { others: ['n2', 'n3'] }), []);
 });
@@ -54,7 +54,7 @@ const prerequisites: readonly (readonly [string, string, RegExp])[] = [
   ['allow_alter_system', 'off', /allow_alter_system = on/],
 ];
 for (const [name, value, mend] of prerequisites) {
-  test(`${name} = ${value} is a problem, with the statement that mends it`, () => {
+  test(`${name} = ${value} is a problem, with the statement that fixes it`, () => {
     const finding = only(judged(withSetting(name, value)));
     assert.equal(finding.level, 'problem');
     assert.equal(finding.topic, name);
@@ -62,7 +62,7 @@ for (const [name, value, mend] of prerequisites) {
   });
 }
 
-test('settings that weaken synchronous replication are warned of, where it is wished', () => {
+test('settings that weaken synchronous replication are warnings if it is configured', () => {
   for (const [name, value] of Object.entries({ synchronous_commit: 'remote_write', restore_command: 'cp' })) {
     const { level, topic } = only(judged(withSetting(name, value)));
     assert.deepEqual([level, topic], ['warning', name]);
@@ -70,7 +70,7 @@ test('settings that weaken synchronous replication are warned of, where it is wi
   }
 });
 
-test('data checksums make wal_log_hints needless', () => {
+test('data checksums make wal_log_hints unnecessary', () => {
   const settings = {
     ...goodSettings,
     wal_log_hints: { value: 'off', source: null },
@@ -83,15 +83,15 @@ test('* in synchronous_standby_names is every node', () => {
   assert.deepEqual(judged({ syncWish: '*', ...withSetting('synchronous_standby_names', '*') }), []);
 });
 
-test('a mistake in the files is told with its place', () => {
+test('an error in a configuration file is reported with its line', () => {
   const finding = only(judged({ fileMistake: 'postgresql.conf line 7: shared_bufers: unrecognized' }));
   assert.equal(finding.level, 'problem');
   assert.match(finding.text, /line 7: shared_bufers.* would not start again/);
 });
 
-test('a wished name that is no node is warned about, ignoring case as PostgreSQL does', () => {
+test('an unknown name in synchronous_standby_names is a warning, and case is ignored', () => {
   assert.deepEqual(judged({ syncWish: 'N1, n3' }), []);
-  assert.match(only(judged({ syncWish: 'n1, n9' })).text, /"n9", which is no registered node/);
+  assert.match(only(judged({ syncWish: 'n1, n9' })).text, /"n9", which is not a registered node/);
 });
 
 test('a standby that streams under another name than its own is a problem', () => {
@@ -107,7 +107,7 @@ test('a standby without WAL, and one with its replay paused, are problems', () =
   assert.match(only(judged({ replayPaused: true })).mend ?? '', /pg_wal_replay_resume/);
 });
 
-test('missing rights are named, and the command that gives all of them', () => {
+test('missing rights are listed, with the command that grants them all', () => {
   const rights = Array.from({ length: 8 }, (_, i) => `right ${i}`);
   const finding = only(judged({ missingRights: rights }));
   assert.match(finding.text, /right 0, .*right 5 and 2 more$/);
@@ -121,7 +121,7 @@ test('before PostgreSQL 15 only a superuser will do', () => {
   assert.deepEqual(judged({ versionNum: 140_023, version: '14.23', superuser: true }), []);
 });
 
-test('a role that is no superuser needs a password in the conninfo, or the right to do without', () => {
+test('a non-superuser needs a password in the conninfo, or the right to connect without one', () => {
   assert.match(only(judged({ dblinkWithoutPassword: false })).text, /only with a password/);
   assert.deepEqual(judged({ dblinkWithoutPassword: false }, 'n2', { hasPassword: true }), []);
 });
@@ -235,7 +235,7 @@ test('a healthy cluster has no problem and no warning', () => {
   assert.deepEqual(across(), []);
 });
 
-test('a standby with less than its master is a problem, with more a warning', () => {
+test('a limit below that of the master is a problem, and one above it a warning', () => {
   const less = factsOfServer('n2', withSetting('max_connections', '50'));
   const found = only(across(clusterOf(), [allFacts[0] ?? less, less]));
   assert.equal(found.level, 'problem');
@@ -244,7 +244,7 @@ test('a standby with less than its master is a problem, with more a warning', ()
   assert.equal(only(across(clusterOf(), [allFacts[0] ?? more, more])).level, 'warning');
 });
 
-test('a link that is down one way is a problem of the side that cannot reach', () => {
+test('a one-way network fault is a problem of the node that cannot connect', () => {
   const reach = allReach.map((one) =>
     one.from === 'n2' && one.to === 'n3' ? { ...one, reached: false } : one,
   );
@@ -253,7 +253,7 @@ test('a link that is down one way is a problem of the side that cannot reach', (
   assert.match(found.text, /does not reach n3/);
 });
 
-test('a server out of reach from here alone is a warning, from everywhere a problem, told once', () => {
+test('a server that only this host cannot reach is a warning; if no host can, it is one problem', () => {
   const cluster = clusterOf({ n3: { failure: gone } });
   const others = allReach.filter((one) => one.from !== 'n3');
   assert.equal(
@@ -265,7 +265,7 @@ test('a server out of reach from here alone is a warning, from everywhere a prob
   assert.match(only(found).text, /nor from n1, n2/);
 });
 
-test('a server that refuses the password is not said to be down', () => {
+test('a server that refuses the password is not reported as down', () => {
   const refused = { kind: 'auth' as const, message: 'password authentication failed for user "pgkeeper"' };
   const cluster = clusterOf({ n3: { failure: refused } });
   const found = across(cluster, allFacts.slice(0, 2), []).filter((one) => one.topic === 'reachability');
@@ -273,14 +273,14 @@ test('a server that refuses the password is not said to be down', () => {
   assert.doesNotMatch(only(found).mend ?? '', /if it is down/);
 });
 
-test('the longest lease of any node must be shorter than the shortest T of any', () => {
+test('the longest lease_ttl must be shorter than the shortest failover timeout', () => {
   const slow = { look: { keeperSettings: { keepalive_time: '20s' } } };
   const found = across(clusterOf({ n2: slow })).find((one) => one.topic === 'lease_ttl');
   assert.equal(found?.level, 'problem');
   assert.match(found?.text ?? '', /40s on n2.*15s on n1/);
 });
 
-test('a setting that cannot be used on one node is a problem of that node', () => {
+test('an invalid setting on one node is a problem of that node', () => {
   const found = across(clusterOf({ n3: { look: { keeperSettings: { lease_ttl: '1h' } } } }));
   assert.equal(only(found).node, 'n3');
   assert.match(only(found).text, /1h must be shorter/);
@@ -293,7 +293,7 @@ test('a server registered under another name than its own is a problem', () => {
   assert.match(only(swapped).mend ?? '', /^its conninfo leads to the server of n3/);
 });
 
-test('a clock that is off is a warning, within the time of the answer it is not', () => {
+test('a clock offset is a warning, unless the round trip time explains it', () => {
   assert.equal(only(across(clusterOf({ n2: { look: { clockOffsetMs: 5000 } } }))).level, 'warning');
   assert.deepEqual(across(clusterOf({ n2: { look: { clockOffsetMs: 1400, roundTripMs: 1000 } } })), []);
 });
@@ -317,7 +317,7 @@ test('two nodes without a witness: a warning, and with quorum = strict a problem
   assert.doesNotMatch(mixed.map(({ text }) => text).join(), /two masters|quorum = strict/, 'neither holds');
 });
 
-test('every node but the master with priority 0 is a problem, with the command that mends it', () => {
+test('priority 0 on every standby is a problem, with the command that fixes it', () => {
   const never = { observation: { priority: 0 } };
   const [failover] = forecastFindings(clusterOf({ n2: never, n3: never }), []);
   assert.equal(failover?.level, 'problem');
@@ -325,16 +325,16 @@ test('every node but the master with priority 0 is a problem, with the command t
   assert.match(failover?.mend ?? '', /pgkeeper priority n2 100/);
 });
 
-test('nobody is said to be ready for a failover of whom something bad was found', () => {
-  const said = (...found: Finding[]) => forecastFindings(clusterOf(), found).map(({ text }) => text);
+test('no successor is announced if it, or the cluster, has a problem', () => {
+  const verdicts = (...found: Finding[]) => forecastFindings(clusterOf(), found).map(({ text }) => text);
   const ready = ['n2 would be promoted if n1 failed now'];
-  assert.deepEqual(said(), ready);
-  assert.deepEqual(said(about('warning', 'n2', 'clock', 'x'), about('problem', 'n3', 'worker', 'x')), ready);
-  assert.deepEqual(said(about('problem', 'n2', 'max_connections', 'x')), []);
-  assert.deepEqual(said(about('problem', null, 'sync', 'x')), []);
+  assert.deepEqual(verdicts(), ready);
+  assert.deepEqual(verdicts(about('warning', 'n2', 'clock', 'x'), about('problem', 'n3', 'worker', 'x')), ready);
+  assert.deepEqual(verdicts(about('problem', 'n2', 'max_connections', 'x')), []);
+  assert.deepEqual(verdicts(about('problem', null, 'sync', 'x')), []);
 });
 
-test('a witness that a copy of the cluster or another cluster uses too', () => {
+test('a witness shared with a copy of the cluster or with another cluster is a warning', () => {
   const identity = { token: 't', systemIdentifier: '9', timeline: 1, address: 'x:1' };
   const witness = { ...voterOf('w', 4), kind: 'witness' as const, identity };
   const voters = [voterOf('n1', 1), voterOf('n2', 2), witness];
@@ -360,7 +360,7 @@ test('a witness that a copy of the cluster or another cluster uses too', () => {
   assert.match(beside(usual, 0, 'm1').join(' '), /a node of a cluster of its own \(m1\)/);
 });
 
-test('a degraded cluster, and one whose lease is not held, are in danger', () => {
+test('a degraded cluster and a master without its lease are reported', () => {
   assert.ok(
     across(clusterOf({}, { syncNeeded: 0 })).some((one) => one.topic === 'sync' && one.level === 'problem'),
   );
@@ -369,7 +369,7 @@ test('a degraded cluster, and one whose lease is not held, are in danger', () =>
   assert.equal(only(found).topic, 'lease');
 });
 
-test('slots without a bound, without room, or lost are warned about, unless the node manages none', () => {
+test('unbounded, too few or lost slots are warnings, unless manage_slots is off', () => {
   const n2 = (changes: Partial<ServerFacts>) =>
     allFacts.map((one) => (one.name === 'n2' ? factsOfServer('n2', changes) : one));
   const unbounded = n2(withSetting('max_slot_wal_keep_size', '-1'));
