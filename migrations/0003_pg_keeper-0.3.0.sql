@@ -764,7 +764,7 @@ begin
       using errcode = case when node_name is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
             hint = 'Give the application_name that the node has in its primary_conninfo, such as ''n2''.';
   elsif octet_length(node_name) > 63 then
-    raise exception 'node_name is % bytes long, the limit is 63', octet_length(node_name)
+    raise exception 'node_name is % bytes long, at most 63 are possible', octet_length(node_name)
       using errcode = 'name_too_long', hint = 'PostgreSQL truncates application_name to 63 bytes.';
   elsif node_name !~ '^[ -~]+$' then
     raise exception 'node_name may contain printable ASCII characters only'

@@ -217,6 +217,7 @@ function addCheck(program: Command, finish: Finish): void {
         'a problem puts failover at risk.',
     );
   addSettingsOptions(addConnectionOptions(command))
+    .option('--verbose', 'also list the passed checks and the settings')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runCheck } = await import('./commands/check/check.js');

@@ -48,6 +48,6 @@ export const editsByHand = [
   [
     `update pgkeeper.witness_info set timeline = 2`,
     /^timeline of witness "w" cannot be changed by UPDATE$/,
-    /pgkeeper\.add_witness\(\.\.\.\), then remove this: SELECT pgkeeper\.del_witness\('w'\)/,
+    /pgkeeper\.add_witness\(\.\.\.\), then remove this entry: SELECT pgkeeper\.del_witness\('w'\)/,
   ],
 ] as const;

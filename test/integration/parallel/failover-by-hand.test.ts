@@ -56,7 +56,7 @@ describe('failover by hand', { concurrency: false }, () => {
     assert.match(refused.err, /--accept-data-loss/);
     await assert.rejects(
       three.node('n3').server.query(`select pgkeeper.failover('n3')`),
-      /standby, where no request can be written/,
+      /standby, so it cannot store the request/,
     );
     const unconfirmed = await pgkeeper(['failover', 'n3', '--accept-data-loss', ...onLast()]);
     assert.equal(unconfirmed.code, 2);

@@ -190,8 +190,8 @@ describe('a switchover with clients behind PgBouncer', { concurrency: false }, (
     const own = ['-d', old.server.conninfo()];
     const looker = `host=127.0.0.1 port=${port} user=looker password=geheim`;
     const check = await pgkeeper(['check', ...own], wrong(`${looker}; host=127.0.0.1 port=1 user=a`));
-    assert.match(check.out, /WARNING PgBouncer 127\.0\.0\.1:\d+: the user is not among its admin_users/);
-    assert.match(check.out, /WARNING PgBouncer 127\.0\.0\.1:1: .*ECONNREFUSED/);
+    assert.match(check.out, /WARNING n\d: PgBouncer 127\.0\.0\.1:\d+: the user is not among its admin_users/);
+    assert.match(check.out, /WARNING n\d: PgBouncer 127\.0\.0\.1:1: .*ECONNREFUSED/);
     assert.doesNotMatch(check.out, /geheim/);
     const dryRun = await pgkeeper(['switchover', target.name, '--dry-run', ...own], wrong(looker));
     assert.match(dryRun.out, /NOT .*not among its admin_users[\s\S]*would be refused/);

@@ -131,7 +131,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
       );
       const never = await run(master, 'priority', other.name, '0');
       assert.equal(never.code, 0);
-      assert.match(never.err, /warning: nobody could replace the master now/);
+      assert.match(never.err, /warning: no node could replace the master now/);
       const again = await run(master, 'priority', other.name, 'default');
       assert.doesNotMatch(again.err, /warning/);
       await until('the other standby is the next master', async () => {
@@ -196,7 +196,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
       assert.equal((await registryOf(candidate)).epoch, epoch);
       const refusedResume = await run(barred, 'resume');
       assert.equal(refusedResume.code, 4);
-      assert.match(refusedResume.err, /has priority 0, so it cannot take the place of the master/);
+      assert.match(refusedResume.err, /has priority 0, so it cannot replace the master/);
       const resumed = await run(candidate, 'resume');
       assert.equal(resumed.code, 0, resumed.err);
       const next = await three.untilTakenOver(target, since);

@@ -142,7 +142,7 @@ for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
       await three.untilAllVote(master.name);
       const next = await failOver();
       await three.untilAllVote(next.name);
-      const check = await pgkeeper(['check', '-d', next.server.conninfo()]);
+      const check = await pgkeeper(['check', '--verbose', '-d', next.server.conninfo()]);
       assert.equal(check.code, 0, check.out);
       assert.match(check.out, new RegExp(`objects of version ${programVersion()}`));
       assert.doesNotMatch(check.out, /this program is/);

@@ -44,13 +44,13 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     assert.equal(taken.code, 4);
     await witness.server.query(`revoke pg_monitor from ${witnessRole}`);
     const blind = await pgkeeper(['add-witness', 'w', witness.conninfo, ...(await on())]);
-    assert.match(blind.err, /may not see since when the server runs[\s\S]*GRANT pg_monitor/);
+    assert.match(blind.err, /may not see when the server was started[\s\S]*GRANT pg_monitor/);
     assert.doesNotMatch(blind.err, /grants\.sql/, 'grants.sql is for nodes, not for witnesses');
     await witness.server.query(
       `grant pg_monitor to ${witnessRole}; revoke create on database postgres from ${witnessRole}`,
     );
     const barred = await pgkeeper(['add-witness', 'w', witness.conninfo, ...(await on())]);
-    assert.match(barred.err, /may not keep a row/);
+    assert.match(barred.err, /may not store the cluster state/);
     await witness.server.query(`grant create on database postgres to ${witnessRole}`);
     const silent = await pgkeeper([
       'add-witness',
@@ -83,7 +83,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
       assert.equal(row.role, 'witness');
       assert.equal(row.state, 'witness');
       assert.equal(row.lease, 'n1');
-      const check = await pgkeeper(['check', ...(await on())]);
+      const check = await pgkeeper(['check', '--verbose', ...(await on())]);
       assert.match(check.out, /votes and stores cluster state/);
       assert.doesNotMatch(check.out, /two nodes/);
       const [{ role, state }] = (await two

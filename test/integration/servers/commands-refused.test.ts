@@ -85,7 +85,9 @@ describe('commands on a server that is not part of a cluster', { concurrency: fa
     );
   });
 
-  test('root, which has no role, is advised to run the command as the owner of the server', { skip: process.getuid?.() !== 0 }, async () => {
+  test('root, which has no role, is advised to run the command as the owner of the server', {
+    skip: process.getuid?.() !== 0,
+  }, async () => {
     const outcome = await pgkeeper(['status', '-h', '127.0.0.1', '-p', String(server.port)]);
     failed(outcome, 3, /role "root" does not exist[\s\S]*sudo -u \S+ pgkeeper status/);
   });

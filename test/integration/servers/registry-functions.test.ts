@@ -35,7 +35,7 @@ describe('the first node', { concurrency: false }, () => {
     assert.equal((await name(null, /^node_name must not be NULL$/)).code, '22004');
     await name('', /^node_name must not be empty$/);
     await name('  ', /^node_name must not be empty$/);
-    await name('x'.repeat(64), /^node_name is 64 bytes long, the limit is 63$/);
+    await name('x'.repeat(64), /^node_name is 64 bytes long, at most 63 are possible$/);
     await name('é'.repeat(32), /^node_name is 64 bytes long/);
     await name('knoten-ä', /printable ASCII/);
     await name('two\nlines', /printable ASCII/);
@@ -47,6 +47,7 @@ describe('the first node', { concurrency: false }, () => {
     const wrong = /^register the master first: .* this server is "n1" \(pg_keeper.node_name\), not "n 1"$/;
     const { hint } = await servers.refused(add('n 1', conninfo('n1')), wrong);
     assert.match(hint, /^Register this server as "n1" .*, then each standby/);
+    await servers.refused(add('n2', conninfo('n2')), /^register the master first: no node is registered yet/);
   });
 
   test('is refused with a missing or unreachable conninfo, and the message shows no secret', async () => {
@@ -73,7 +74,7 @@ describe('the first node', { concurrency: false }, () => {
     const other = (name: string) =>
       servers.refused(
         add('n1', conninfo(name)),
-        /must be this server, but the conninfo leads to another one$/,
+        /^register the master first: the first node must be this server, but the conninfo leads to another one$/,
       );
     assert.match((await other('n2')).text, /That server is a standby\./);
     assert.match((await other('foreign')).text, /belongs to another cluster/);

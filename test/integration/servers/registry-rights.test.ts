@@ -21,7 +21,7 @@ const servers = new RegistryServers();
 
 before(async () => {
   await servers.create(['n1', 'n2']);
-  // Many hardened databases do this. dblink is installed in that schema.
+  // Many hardened databases revoke this. dblink is installed in the schema public.
   await servers.master.query('revoke all on schema public from public');
 });
 after(() => servers.remove());
@@ -105,7 +105,10 @@ if (installation.major >= 15) {
     test('asks for a role and for the registry, and changes nothing without them', async () => {
       const statement = grantsFor('nobody', { withoutPassword: false });
       const without = statement.replace(/^set pg_keeper.grant_to.*$/m, '');
-      assert.match((await refusal(servers.master.query(without))).message, /^no role was given; run: psql -v role=/);
+      assert.match(
+        (await refusal(servers.master.query(without))).message,
+        /^no role was given; run: psql -v role=/,
+      );
       await servers.master.query('create database bare');
       const { message } = await refusal(servers.master.query(statement, [], 'postgres', 'bare'));
       assert.match(message, /^the pgkeeper objects are not in this database/);

@@ -227,7 +227,7 @@ test('failover_here(true) warns about the unfenced master, only during a pause',
   await pause(false);
   await operator.query('select pgkeeper.failover_here(true)');
   assert.equal(warnings.length, 1);
-  assert.match(String(warnings[0]), /nobody has fenced the master/);
+  assert.match(String(warnings[0]), /the master was not fenced/);
 });
 
 describe('a standby whose master is gone', { concurrency: false }, () => {

@@ -30,7 +30,10 @@ test('names that are equal after truncation in application_name are a problem wi
 test('track_activities = off is a warning with sync off', () => {
   const settings = { ...goodSettings, track_activities: { value: 'off', source: 'configuration file' } };
   const facts = [factsOfServer('n1'), factsOfServer('n2', { settings })];
-  assert.match(reported(traceFindings(clusterOf({}, off), facts)), /^warning n2: track_activities is off[^\n]*$/);
+  assert.match(
+    reported(traceFindings(clusterOf({}, off), facts)),
+    /^warning n2: track_activities is off[^\n]*$/,
+  );
   assert.deepEqual(traceFindings(clusterOf(), facts), []);
 });
 

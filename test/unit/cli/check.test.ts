@@ -329,7 +329,10 @@ test('no successor is announced if it, or the cluster, has a problem', () => {
   const verdicts = (...found: Finding[]) => forecastFindings(clusterOf(), found).map(({ text }) => text);
   const ready = ['n2 would be promoted if n1 failed now'];
   assert.deepEqual(verdicts(), ready);
-  assert.deepEqual(verdicts(about('warning', 'n2', 'clock', 'x'), about('problem', 'n3', 'worker', 'x')), ready);
+  assert.deepEqual(
+    verdicts(about('warning', 'n2', 'clock', 'x'), about('problem', 'n3', 'worker', 'x')),
+    ready,
+  );
   assert.deepEqual(verdicts(about('problem', 'n2', 'max_connections', 'x')), []);
   assert.deepEqual(verdicts(about('problem', null, 'sync', 'x')), []);
 });
