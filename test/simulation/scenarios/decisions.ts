@@ -1,4 +1,4 @@
-/** What the workers of a play decided, and what is done in the very moment of a decision. */
+/** Records the decisions of a scenario's workers, and runs triggers at the moment of a decision. */
 import type { ReasonCode, ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { Cluster } from '../model/cluster.js';
 

@@ -1,4 +1,4 @@
-/** A schedule of the protocol's review as a play: what is done when, what must come of it, and which rule it needs. */
+/** What a scenario is, and how it runs: a script, its expected outcome, and the rule that it needs. */
 import type { Violation } from '../checks/checkers.js';
 import type { Cluster } from '../model/cluster.js';
 import type { WorkerClass } from '../model/host.js';
@@ -6,13 +6,13 @@ import type { Replacement } from '../mutations/mutated-core.js';
 import type { Setting } from './setting.js';
 import { ScenarioFailure, Stage, StepTimedOut } from './stage.js';
 
-/** The core without the rule that answers the schedule. */
+/** A rule removal: the core without the rule that the scenario tests. */
 export interface Without {
   readonly rule: string;
   readonly replacements: readonly Replacement[];
-  /** Where no part of the core carries the rule: the same mistake in the model of what does. */
+  /** For a rule that lives outside the core: makes the same mistake in the model. */
   readonly inModel?: (cluster: Cluster) => void;
-  /** What the same play then ends in: a checker's report, or what is expected in vain. */
+  /** How the scenario must fail: a checker's report, an unmet expectation or a step that times out. */
   readonly shows: RegExp;
 }
 
@@ -26,10 +26,11 @@ export interface KnownGap {
 
 export interface Scenario {
   readonly name: string;
+  /** What makes the situation dangerous, or what would go wrong without the rule. */
   readonly why: string;
   readonly setting: Setting;
   play(stage: Stage): void;
-  /** Missing where the model or the adapter carries the rule, and where a mutation names the play. */
+  /** Absent if the model or an adapter carries the rule, or if a mutation names this scenario. */
   readonly without?: Without;
   readonly knownGap?: KnownGap;
 }
@@ -38,13 +39,13 @@ export const one = (file: string, find: string, replace: string): readonly Repla
   { file, find, replace },
 ];
 
-/** Latencies and other small delays differ from seed to seed; the outcome must not. */
+/** The seed varies latencies and other small delays. The outcome must not depend on them. */
 export const seeds = Array.from({ length: 20 }, (_, i) => i + 1);
 
 export interface Outcome {
-  /** What is not as it must be; null = all is. */
+  /** The violation or unmet expectation, or null if the run passed. */
   readonly failure: string | null;
-  /** A step that was waited for in vain, though all ended well: in this seed the schedule did not come about. */
+  /** The step that timed out, if the script did not unfold on this seed. The end state is still checked. */
   readonly missed: string | null;
   readonly transcript: readonly string[];
 }
@@ -78,8 +79,8 @@ export function perform(
 }
 
 /**
- * What the checkers say of a play, whatever else does not come about in it; null = nothing. Where it cannot go on, all is
- * healed and the end is judged.
+ * Returns the first violation that the checkers find in a scenario, or null. Unmet expectations are ignored.
+ * If the script cannot go on, all faults are healed and the end state is checked.
  */
 export function verdictOf(
   scenario: Scenario,

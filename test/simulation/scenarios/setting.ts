@@ -1,4 +1,4 @@
-/** The cluster of a schedule: how many, what is wished, who may lead. Latencies are small, and differ with the seed. */
+/** The cluster of a scenario: its voters, its sync configuration, and which nodes may lead. */
 import type { CoreSettings } from '../../../src/core/model/types.js';
 import { defaultSettings } from '../../support/core-state.js';
 import { Cluster } from '../model/cluster.js';
@@ -7,9 +7,9 @@ import type { Host, WorkerClass } from '../model/host.js';
 export interface Setting {
   readonly nodes: number;
   readonly witnesses?: number;
-  /** synchronous_standby_names in every server's own file; '' = off. */
+  /** synchronous_standby_names in every server's configuration file. '' means sync off. */
   readonly names: string;
-  /** In n1's file only: the others have none of their own. */
+  /** Sets `names` in the file of n1 only. */
   readonly onlyOnMaster?: boolean;
   /** Nodes with priority 0. */
   readonly neverMaster?: readonly string[];
@@ -39,7 +39,7 @@ export function clusterOf(
   return cluster;
 }
 
-/** Priority 0, in its files. */
+/** Sets priority 0, for the worker and in the server's files. */
 export function neverLeads(host: Host): void {
   host.settings = { ...host.settings, priority: 0 };
   host.server.alterSystem({ priority: 0 });

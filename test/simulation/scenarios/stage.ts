@@ -1,7 +1,7 @@
 /**
- * A cluster under the hand of a schedule: readable steps (cut, crash, stall, write, until ...) and what must hold after
- * them. Time goes on only inside `run` and `until`; a broken rule of a checker ends the play at once. Nothing is random but
- * latencies and other small delays.
+ * The simulated cluster as a scenario sees it: steps (cut, crash, stall, write, until ...) and expectations.
+ * Time advances only inside `run` and `until`. A checker's report ends the scenario at once. Only latencies
+ * and other small delays are random.
  */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Registry } from '../../../src/core/model/types.js';
@@ -17,16 +17,16 @@ import { type Decision, Decisions } from './decisions.js';
 import { clusterOf, type Setting } from './setting.js';
 import { type Commit, endSessionsOf, resetStream, StalledStream, writeOnce } from './steps/streams.js';
 
-/** Something did not come about, or a checker reported. */
+/** An expectation was not met, or a checker reported a violation. */
 export class ScenarioFailure extends Error {}
 
-/** A step of the schedule: somebody else may have been quicker in this seed. */
+/** A step timed out. On this seed another node may have acted sooner than the script expects. */
 export class StepTimedOut extends ScenarioFailure {}
 
-/** Who ends a play: whatever is not as expected, or a checker alone. */
+/** What ends a scenario: any unmet expectation, or only a checker's report. */
 export type Judges = 'all' | 'checkers';
 
-/** How long a step may take unless told otherwise: well beyond startup grace and T. */
+/** The default timeout of a step. It is well above the startup grace period and T. */
 const stepTimeoutMs = 90_000;
 
 export class Stage {
@@ -48,7 +48,7 @@ export class Stage {
     this.#decisions = new Decisions(this.cluster, (action) => this.#guarded(action));
   }
 
-  /** The cluster up, n1 its master, everything as wished, nobody writing. */
+  /** Starts the cluster, and waits until n1 is master and sync is as configured. No client writes. */
   begin(): void {
     this.cluster.start();
     this.cluster.stopWriters();
@@ -58,7 +58,9 @@ export class Stage {
     this.forgetDecisions();
   }
 
-  /** All faults over: writes soon, everything as wished, and it stays so (L1, L2). */
+  /**
+   * Heals all faults. Writes must resume soon, and the cluster must recover fully and stay that way (L1, L2).
+   */
   finish(): void {
     healAll(this.cluster);
     this.#decisions.forgetTriggers();
@@ -72,7 +74,7 @@ export class Stage {
     this.cluster.world.say('schedule', what);
   }
 
-  // ---- who ----
+  // ---- hosts and servers ----
 
   get now(): number {
     return this.cluster.world.now;
@@ -119,7 +121,7 @@ export class Stage {
     }
   }
 
-  /** For that long it does not come about. */
+  /** Expects the condition to stay false for `forMs`. */
   never(what: string, forMs: number, holdsNow: () => boolean): void {
     for (const until = this.now + forMs; this.now < until; this.run(1))
       if (holdsNow()) return this.#miss(`should not be: ${what}`);
@@ -129,7 +131,9 @@ export class Stage {
     if (!holdsNow) this.#miss(`expected: ${what}`);
   }
 
-  /** Not as expected. Where checkers judge, what follows from it is waited for. */
+  /**
+   * Reports an unmet expectation. If only the checkers judge, the scenario goes on to show the consequences.
+   */
   #miss(what: string): void {
     if (this.#judges === 'all') throw new ScenarioFailure(what);
     this.say(what);
@@ -137,7 +141,7 @@ export class Stage {
 
   // ---- decisions ----
 
-  /** Not the fault of the worker in whose turn this is. */
+  /** Defers a failure in a trigger, so that it is not thrown inside the turn of a worker. */
   #guarded(action: () => void): void {
     try {
       action();
@@ -147,12 +151,12 @@ export class Stage {
     }
   }
 
-  /** In the very moment of that host's next such decision, before anything of it is sent. */
+  /** Runs `action` at the host's next decision with that code, before any effect of the decision is sent. */
   at(host: string, code: ReasonCode, action: () => void): void {
     this.#decisions.trigger(host, code, action);
   }
 
-  /** Everything decided so far is history. */
+  /** Clears the record of decisions. */
   forgetDecisions(): void {
     this.#decisions.forget();
   }
@@ -167,7 +171,7 @@ export class Stage {
     return this.decisions(code, host).at(-1) as Decision;
   }
 
-  /** Now, or before since the last time everything was made history. */
+  /** Like `untilDecision`, but also accepts a decision made since the last `forgetDecisions`. */
   untilDecided(host: string, code: ReasonCode, withinMs = stepTimeoutMs): void {
     this.until(`${host} decides ${code}`, () => this.decisions(code, host).length > 0, withinMs);
   }
@@ -210,14 +214,14 @@ export class Stage {
     );
   }
 
-  /** The host says that it is not promoted, and whom it waits for. */
+  /** Waits until the host reports that its election is blocked on `awaited`. */
   untilBlockedOn(host: string, awaited: string, withinMs = stepTimeoutMs): void {
     const blocked = () =>
       this.decisions('election-blocked', host).some(({ details }) => details['awaited'] === awaited);
     this.until(`${host} is blocked, waiting for ${awaited}`, blocked, withinMs);
   }
 
-  /** The registry row of that server. */
+  /** The cluster state on that server. */
   row(name: string): Registry {
     const { row } = this.server(name);
     if (row === null) throw new Error(`${name} has no registry`);
@@ -226,14 +230,14 @@ export class Stage {
 
   // ---- writes ----
 
-  /** A client on that server writes once; never cut off from it. */
+  /** Writes one commit through a local client, which no partition affects. */
   write(name: string): Commit {
     const commit = writeOnce(this.server(name));
     this.#judge();
     return commit;
   }
 
-  /** And waits for the acknowledgement. */
+  /** Writes one commit, and waits for its acknowledgement. */
   writeThrough(name: string): Commit {
     const commit = this.write(name);
     this.until(`${name} acknowledges a write`, () => commit.acknowledged, 5000);
@@ -250,7 +254,7 @@ export class Stage {
     this.expect(`the commit is on ${names.join(', ')}, not ${have.join(', ')}`, have.join() === names.join());
   }
 
-  /** From now on somebody beside every server writes whenever it takes writes. */
+  /** From now on, a local client of every server writes whenever that server accepts writes. */
   writeAll(): void {
     const { cluster } = this;
     cluster.watchClosely(60_000);
@@ -265,7 +269,7 @@ export class Stage {
       for (const b of to) if (a !== b) network.setPath(this.#machine(a), this.#machine(b), path);
   }
 
-  /** Nothing gets through between these and those, and nobody is told. */
+  /** Silently drops all packets between the two groups. */
   cut(these: string | readonly string[], those: string | readonly string[]): void {
     const [a, b] = [[these].flat(), [those].flat()];
     this.say(`cut ${a.join(' ')} | ${b.join(' ')}`);
@@ -277,7 +281,7 @@ export class Stage {
     this.cut(name, this.#everybody);
   }
 
-  /** What was swallowed is sent again at once: retransmission timers may fire in that moment. */
+  /** Heals the paths. Dropped packets are sent again at once, as if their retransmission timers fired now. */
   heal(these: string | readonly string[], those: string | readonly string[] = this.#everybody): void {
     const [a, b] = [[these].flat(), [those].flat()];
     this.say(`heal ${a.join(' ')} | ${b.join(' ')}`);
@@ -295,12 +299,14 @@ export class Stage {
     for (const name of names) this.host(name).powerOff();
   }
 
-  /** The server starts as its boot does: whatever the data directory says. */
+  /** Boots the hosts. Each server starts in the role that its data directory says. */
   boot(...names: readonly string[]): void {
     for (const name of names) boot(this.cluster, this.host(name));
   }
 
-  /** Power, then the server as its files say, and only when that is up the worker. */
+  /**
+   * Powers the host on and starts the server as its files say. The worker starts only when the server is up.
+   */
   bootServerFirst(name: string): void {
     const host = this.host(name);
     host.powerOn();
@@ -309,7 +315,7 @@ export class Stage {
     host.startWorker();
   }
 
-  /** What that standby receives from now on waits before it is flushed. */
+  /** From now on, WAL that the standby receives waits before it is flushed. */
   stallStream(name: string): void {
     this.say(`the stream to ${name} stalls`);
     this.#stalls.push(new StalledStream(this.server(name)));
@@ -320,17 +326,17 @@ export class Stage {
     this.#stalls = this.#stalls.filter((stall) => stall.standby !== name);
   }
 
-  /** The voter's side ends the session of that worker; whether the worker hears of it is the network's business. */
+  /** The voter ends the sessions of that worker. The network decides whether the worker notices. */
   endSessionOn(voter: string, worker: string): void {
     endSessionsOf(worker, this.server(voter));
   }
 
-  /** The WAL receiver of that standby finds its connection reset. */
+  /** Resets the connection of the standby's WAL receiver. */
   resetStream(name: string): void {
     resetStream(this.server(name));
   }
 
-  /** The same change in every server's own file, then a reload, as people do it. */
+  /** Sets synchronous_standby_names in every server's configuration file and reloads, as an operator does. */
   configureStandbyNames(names: string): void {
     this.say(`synchronous_standby_names = '${names}'`);
     for (const { server } of this.cluster.hosts) {

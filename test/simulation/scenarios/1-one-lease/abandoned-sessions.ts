@@ -1,4 +1,7 @@
-/** Sync off: sessions without the lock that do not mean that their worker has let go: it has lost them, or has had the vote again since (I21). */
+/**
+ * Sync off: a session without the lock does not prove that its worker gave up the vote. The worker may have
+ * lost that session, or taken the vote again (I21).
+ */
 import type { ReasonCode } from '../../../../src/core/model/reasons.js';
 import type { Cluster } from '../../model/cluster.js';
 import { one, type Scenario } from '../scenario.js';
@@ -13,7 +16,10 @@ export function keepsLeftSessions({ hosts }: Cluster): void {
   for (const host of hosts) host.mistakes.add('left-sessions-stay');
 }
 
-/** n1 is lost. For a moment what n2 sends is answered by resets, of which the voters hear nothing; it connects anew and is elected. */
+/**
+ * n1 is lost. For a moment n2's packets are answered by resets that the voters do not see. n2 reconnects and
+ * is elected.
+ */
 function electedOnNewSessions(stage: Stage, until: ReasonCode): void {
   stage.at('n2', 'election-first', () => {
     stage.setPaths(['n2'], others, 'reject');
@@ -26,13 +32,13 @@ function electedOnNewSessions(stage: Stage, until: ReasonCode): void {
   stage.untilDecision('n2', until);
 }
 
-/** Only the session that has the lock. */
+/** Ends only the session that holds the lock. */
 export function endHolder(stage: Stage, voter: string): void {
   const server = stage.server(voter);
   for (const session of [...server.locks.values()]) server.endSession(session, 'cut', 'ended by the voter');
 }
 
-/** Its side of the network hears nothing. The voters end the sessions that are in use, and find it dead. */
+/** The voters end the active sessions of n2 and find it dead. n2 gets no reset. */
 function losesItsVotes(stage: Stage): void {
   stage.cut('n2', ['n1', ...others]);
   stage.setPaths(others, ['n2'], 'reject');
@@ -47,8 +53,9 @@ function holderOf(stage: Stage, voter: string) {
 }
 
 /**
- * Nobody gets in on n1, and its worker gets out: it leaves n2 and n3 their votes for 5 s, then the others. `act` begins `beforeMs` before it takes
- * the first ones back, and n2 has stood still till then, so that its next round comes when it is let go on.
+ * n1 accepts no connections, but its worker connects out. It releases the votes of n2 and n3 for 5 s, and
+ * then those of the others. `act` starts `beforeMs` before n1 takes the first votes back. The worker of n2
+ * hangs until then, so its next round starts when `act` resumes it.
  */
 function whileVotesAreLeftInTurn(stage: Stage, beforeMs: number, act: () => void): void {
   const server = stage.server('n1');
@@ -74,8 +81,8 @@ function whileVotesAreLeftInTurn(stage: Stage, beforeMs: number, act: () => void
 
 export const abandonedSessions: readonly Scenario[] = [
   {
-    name: 'I21 the sessions of a candidate are reset on its side, it is promoted by new ones, and those are reset on the voters',
-    why: 'the ones that it left behind are old, without the lock, and were used just now',
+    name: 'I21 a candidate loses its sessions, is promoted through new ones, and the voters reset those',
+    why: 'the abandoned sessions are old, hold no lock, and were used a moment ago',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       stage.at('n2', 'promoting', () => {
@@ -88,8 +95,8 @@ export const abandonedSessions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the same when it has just become master',
-    why: 'it is no rival any more, and passes for a master that has let go',
+    name: 'I21 a candidate loses its sessions, becomes master through new ones, and the voters then reset those',
+    why: 'the node is no rival any more, and passes for a master that has released its votes',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       stage.at('n2', 'promoting', () => stage.host('n3').resumeWorker());
@@ -104,8 +111,8 @@ export const abandonedSessions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a master takes the vote of a stray back by a new session, leaves others theirs, and the new one is reset',
-    why: 'the session that it left behind on that stray is old, without the lock, and was used just now',
+    name: "I21 a master retakes a stray standby's vote in a new session, releases other votes, and the new session is reset",
+    why: 'the abandoned session on that standby is old, holds no lock, and was used a moment ago',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
     play: (stage) =>
       whileVotesAreLeftInTurn(stage, 20, () => {
@@ -124,8 +131,8 @@ export const abandonedSessions: readonly Scenario[] = [
       }),
   },
   {
-    name: 'I21 a master leaves votes to its strays in turn, and one that the candidate took is reset and had again',
-    why: 'it has given up a majority of the votes, but never at one time: its lease had no gap',
+    name: 'I21 a master releases the votes of stray standbys in turn, and regains one that the candidate took and lost',
+    why: 'the master has released a majority of the votes, but never all at once, so its lease had no gap',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
     play: (stage) =>
       whileVotesAreLeftInTurn(stage, 200, () => {
@@ -141,14 +148,14 @@ export const abandonedSessions: readonly Scenario[] = [
         stage.heal('n2', 'n5');
       }),
     without: {
-      rule: 'a vote that is given back is no resignation, and one that is gone from here counts no more',
+      rule: 'a released vote is no resignation, and a vote that the candidate has lost no longer counts',
       replacements: [...one('core/lease/lease.js', 'resigns: k.resigns', 'resigns: true'), ...remembersLetGo],
       shows: /^S1: /,
     },
   },
   {
-    name: 'I21 a promoted node whose row gets to nobody renews its votes, and those sessions are reset beside ones that it left behind',
-    why: 'its worker has a session there still, and the last word that was seen is a renewal too old',
+    name: 'I21 a promoted node whose cluster state reaches nobody renews its votes, and only its abandoned sessions survive a reset',
+    why: 'its worker still has a session on each voter, and the last contact that was seen is one renewal too old',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'], settings: { leaseTtlMs: 13_000 } },
     play(stage) {
       const voters = ['n4', 'n5'];

@@ -1,4 +1,7 @@
-/** The lease of a former master where the election goes by other voters than that lease, or by an operator's word (I21). */
+/**
+ * The old master's lease when the election counts other voters than that lease did, or is forced by an
+ * operator (I21).
+ */
 import { Connection } from '../../model/network.js';
 import { acceptsAnyLoss } from '../4-epochs-move-forward/forced-failovers.js';
 import { one, type Scenario } from '../scenario.js';
@@ -8,7 +11,7 @@ import { waitsOnce } from '../steps/removed-lease-waits.js';
 import { untilContact } from '../steps/sessions.js';
 import { pausesReplay } from '../steps/streams.js';
 
-/** Somebody has that lock. Returns what ends that. */
+/** A client takes the vote of `name`. The returned function releases it. */
 function keepsVote(stage: Stage, name: string): () => void {
   const server = stage.server(name);
   const connection = new Connection(stage.cluster.network, stage.host(name), server.machine);
@@ -25,8 +28,8 @@ function keepsVote(stage: Stage, name: string): () => void {
 
 export const changedMajorities: readonly Scenario[] = [
   {
-    name: 'I21 a lost majority is given up by a worker that stood still, and the master believes in its vote',
-    why: 'what that worker did not hear is no silence, and the lease rests on a voter that is left',
+    name: 'I21 a worker that has hung gives up a lost majority, while the master still believes in its vote',
+    why: "the worker's own hang is no silence of the master, and the lease rests on a remaining voter",
     setting: { nodes: 3, names: '' },
     play(stage) {
       acceptsAnyLoss(stage);
@@ -50,15 +53,15 @@ export const changedMajorities: readonly Scenario[] = [
           '= leaseOverAt(k, oldMaster)',
           '= isForced(k) ? 0 : leaseOverAt(k, oldMaster)',
         ),
-        // A worker that knows that it stood still gives nobody up for T.
+        // A worker that knows that it has hung gives up no voter for T.
         ...one('core/election/failover-request.js', 'k.awakeSince', 'k.startedAt'),
       ],
       shows: /^S1: /,
     },
   },
   {
-    name: 'I21 two voters were removed by rows that the candidate replays only when it has waited for the lease',
-    why: 'its notices have run out on a majority of the voters of before',
+    name: 'I21 two voters were removed, and the candidate replays that only after it has waited for the lease',
+    why: 'its notices have expired on a majority of the former voters only',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const goOn = ['n2', 'n3', 'n4', 'n5'].map((name) => pausesReplay(stage.server(name)));
@@ -70,7 +73,7 @@ export const changedMajorities: readonly Scenario[] = [
       stage.cut('n1', ['n4', 'n5']);
       resetVotes(stage, 'n1', ['n4', 'n5']);
       stage.heal('n2', ['n4', 'n5']);
-      // The notices are given; nobody is elected without the vote of n2.
+      // The notices are given, but no node is elected without the vote of n2.
       const giveBack = keepsVote(stage, 'n2');
       stage.run(30_000);
       untilContact(stage, 'n1', 'n3');
@@ -86,14 +89,14 @@ export const changedMajorities: readonly Scenario[] = [
       for (const go of goOn.slice(2)) go();
     },
     without: {
-      rule: 'the end of a lease is proved anew by the row in force',
+      rule: 'the end of a lease is proved again by the cluster state in force',
       replacements: waitsOnce,
       shows: /^S1: /,
     },
   },
   {
-    name: 'I21 a loss is accepted, the worker of the master stands still, and the clock of a voter is set forward',
-    why: 'with sync in effect its server goes on for T, not for lease_ttl',
+    name: "I21 data loss is accepted, the master's worker hangs, and a voter's clock jumps forward",
+    why: "with sync on, the master's server keeps running for T, not for lease_ttl",
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       acceptsAnyLoss(stage);

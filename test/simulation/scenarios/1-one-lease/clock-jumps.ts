@@ -1,4 +1,4 @@
-/** Wall clocks that jump: each server tells by its own how long ago something was said there (I2, I21). */
+/** Wall clocks jump. Each server measures by its own clock how long a session has been idle (I2, I21). */
 
 import { one, type Scenario } from '../scenario.js';
 import { crashesForGood, resetVotes, writesOn } from '../steps/cluster.js';
@@ -7,8 +7,8 @@ import { lastContact, renewsAndIsReset, setLeaseTtl, untilContact } from '../ste
 
 export const clockJumps: readonly Scenario[] = [
   {
-    name: 'I21 sync off: the clock of a voter is set forward when the master has just renewed there and is cut off',
-    why: 'its last word looks an hour old, and its session seems to have ended long after it',
+    name: "I21 sync off: a voter's clock jumps forward just after the master has renewed there and is cut off",
+    why: "the master's last contact seems an hour old, and its session seems to have ended long after that",
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { leaseTtlMs: 14_000 } },
     play(stage) {
       stage.writeAll();
@@ -20,7 +20,7 @@ export const clockJumps: readonly Scenario[] = [
       stage.server('n3').clock.jump(3_600_000);
       untilContact(stage, 'n2', 'n3');
       stage.run(50);
-      // A timer of PostgreSQL that is still pending finds the time of that session over.
+      // A pending timer of PostgreSQL finds that the session has timed out.
       stage.endSessionOn('n3', 'n1');
       stage.untilMaster('n2');
       stage.run(2000);
@@ -28,13 +28,14 @@ export const clockJumps: readonly Scenario[] = [
     without: silenceProves,
   },
   {
-    name: 'I21 sync off: the clock of a voter is set forward by 2 s while the master is silent there, which renews once more',
-    why: 'its silence looks 2 s longer than it is',
+    name: "I21 sync off: a voter's clock jumps forward by 2 s while the master is silent, and the master renews once more",
+    why: 'the master seems to have been silent for 2 s longer than it was',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       const n1 = stage.host('n1');
       stage.run(40_000);
-      // Until the next look of n2 is less than a second after a word of n1. A new session shifts its rhythm.
+      // Repeat until n2's next poll comes less than a second after a contact of n1. A new session shifts n2's
+      // rhythm.
       for (let i = 0; i === 0 || stage.now - lastContact(stage, 'n2', 'w1') < 3000; i++) {
         stage.run(100);
         if (i % 3 === 0) stage.endSessionOn('w1', 'n2');
@@ -50,13 +51,13 @@ export const clockJumps: readonly Scenario[] = [
     without: noticeUnheeded,
   },
   {
-    name: 'I21 sync off: the clock of a voter is set forward by 200 ms, and the master renews in the last moment',
-    why: 'by that clock its vote has run out already',
+    name: "I21 sync off: a voter's clock jumps forward by 200 ms, and the master renews at the last moment",
+    why: 'by that clock the vote has already expired',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       const n1 = stage.host('n1');
       stage.run(40_000);
-      // Its own vote lasts as long as that one.
+      // Repeat until n1's local vote lasts as long as its vote on the witness.
       do untilContact(stage, 'n1', 'w1');
       while (stage.now - lastContact(stage, 'n1', 'n1') > 60);
       stage.run(5);
@@ -70,7 +71,7 @@ export const clockJumps: readonly Scenario[] = [
   },
   {
     name: 'I1 sync off: lease_ttl is raised from 600 ms to 10 s under a healthy master',
-    why: 'its votes keep their time, and the new margin is nearly all of that',
+    why: 'the votes keep their old lifetime, and the new margin is nearly all of it',
     setting: { nodes: 3, names: '', settings: { leaseTtlMs: 600 } },
     play(stage) {
       for (const { name } of stage.cluster.hosts) setLeaseTtl(stage, name, 10_000);
@@ -78,7 +79,7 @@ export const clockJumps: readonly Scenario[] = [
       stage.expectNotDecided('lease-lapsed');
     },
     without: {
-      rule: 'the margin of a vote is that of its own time',
+      rule: "the margin of a vote follows from that vote's own lifetime",
       replacements: one(
         'core/links/renewal.js',
         'Math.min(vote.ttlMs, settings.leaseTtlMs)',
@@ -88,7 +89,7 @@ export const clockJumps: readonly Scenario[] = [
     },
   },
   {
-    name: 'I2 sync off: the machine of the master sleeps through a failover, and wakes up behind a cut',
+    name: 'I2 sync off: the machine of the master sleeps through a failover, and wakes up behind a partition',
     why: 'by its monotonic clock the lease has just been renewed',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { leaseTtlMs: 14_000 } },
     play(stage) {
@@ -102,8 +103,8 @@ export const clockJumps: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 sync off: lease_ttl is lowered on one node so far, and who is elected before it is cut off',
-    why: 'that one has the longer lease still',
+    name: 'I21 sync off: lease_ttl is lowered on one node only, and a node that is elected before it is cut off',
+    why: 'the elected node still has the longer lease',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const n3 = stage.host('n3');
@@ -121,7 +122,7 @@ export const clockJumps: readonly Scenario[] = [
       stage.server('n1').startFails = false;
     },
     without: {
-      rule: 'the lease of a rival is waited for by T, not by the own lease_ttl',
+      rule: "a candidate waits T for a rival's lease, not its own lease_ttl",
       replacements: rivalsByOwnTtl,
       shows: /^S1: /,
     },

@@ -1,12 +1,15 @@
-/** Sync off: the master's lease_ttl is longer than the candidate's, as while people change it (I21). */
+/**
+ * Sync off: the master's lease_ttl is longer than the candidate's, as happens while an operator changes it
+ * (I21).
+ */
 import type { Scenario } from '../scenario.js';
 import { noticeUnheeded, silenceProves } from '../steps/removed-lease-waits.js';
 import { isResetOnWitness, renewsAndIsReset, setLeaseTtl, untilContact } from '../steps/sessions.js';
 
 export const differentLeaseTtl: readonly Scenario[] = [
   {
-    name: 'I21 lease_ttl is lowered on the standby so far; the master renews in its own rhythm, and that session is reset',
-    why: 'by the shorter lease_ttl nothing could be said in it any more',
+    name: 'I21 lease_ttl is lowered on the standby only, the master renews at its own pace, and its session is reset',
+    why: 'by the shorter lease_ttl, no renewal could arrive in that session any more',
     setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 14_000 } },
     play(stage) {
       setLeaseTtl(stage, 'n2', 2000);
@@ -23,8 +26,8 @@ export const differentLeaseTtl: readonly Scenario[] = [
     without: silenceProves,
   },
   {
-    name: 'I21 lease_ttl is lowered on the standby so far; the worker of the master stands still, renews, and that session is reset',
-    why: 'by the shorter lease_ttl nothing could be said in it any more',
+    name: "I21 lease_ttl is lowered on the standby only, the master's worker hangs and then renews, and its session is reset",
+    why: 'by the shorter lease_ttl, no renewal could arrive in that session any more',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       setLeaseTtl(stage, 'n2', 5000);
@@ -39,8 +42,8 @@ export const differentLeaseTtl: readonly Scenario[] = [
     without: silenceProves,
   },
   {
-    name: 'I21 lease_ttl is lowered everywhere; the worker of the master stands still before its next renewal, renews, and is reset',
-    why: 'its server shows the shorter lease_ttl, and its vote has the longer one still',
+    name: "I21 lease_ttl is lowered everywhere, the master's worker hangs before its next renewal, renews, and is reset",
+    why: 'its server shows the shorter lease_ttl, but its vote still has the longer one',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       untilContact(stage, 'n1', 'w1');

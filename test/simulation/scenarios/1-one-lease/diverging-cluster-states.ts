@@ -1,4 +1,7 @@
-/** The master is lost while a row is on its way, so that two nodes go by different rows (I8, I21 to I23, I29). */
+/**
+ * The master is lost while a cluster state is not established, so two candidates use different cluster states
+ * (I8, I21 to I23, I29).
+ */
 
 import { withPause } from '../../model/planned-work.js';
 import { forkUnknown } from '../6-no-lost-commit/manual-promotions.js';
@@ -14,7 +17,7 @@ import {
 } from '../steps/cluster.js';
 import { rivalsByOwnTtl } from '../steps/removed-lease-waits.js';
 
-/** n1 alone has the row that switches sync on. It is cut off, and up again as a standby. */
+/** Only n1 has the cluster state that switches sync on. It is cut off, and restarts as a standby. */
 function switchesOnAlone(stage: Stage): void {
   const server = stage.server('n1');
   server.writeRow = (row, basis) => {
@@ -24,12 +27,12 @@ function switchesOnAlone(stage: Stage): void {
   };
   server.alterSystem({ userNames: 'ANY 1 (n2, n3)' });
   server.reload();
-  stage.until('n1 has the row', () => stage.row('n1').syncWished > 0);
+  stage.until('n1 has the cluster state', () => stage.row('n1').syncWished > 0);
   stage.powerOff('n1');
   workerStartsServer(stage, 'n1');
 }
 
-/** n2 loses the vote of n3 unnoticed as it is promoted, and n1 can have it. */
+/** n2 loses the vote of n3 unnoticed as it is promoted, and n1 can take that vote. */
 function electsTwo(stage: Stage): void {
   stage.at('n2', 'promoting', () => {
     seemsDead(stage, 'n2', ['n3']);
@@ -41,7 +44,10 @@ function electsTwo(stage: Stage): void {
 
 const standbys = ['n2', 'n3'];
 
-/** n4 is added, and goes first. The row that gives it a vote gets into no standby's WAL; its worker reads it on n1, which is lost then. */
+/**
+ * n4 is added with the highest priority. No standby receives the cluster state that makes it a voter, but its
+ * worker reads it on n1. Then n1 is lost.
+ */
 function votesByUnreplicatedState(stage: Stage): void {
   const added = stage.row('n1').nodes.filter(({ name }) => name === 'n4');
   removeNode(stage, 'n4');
@@ -58,28 +64,28 @@ function votesByUnreplicatedState(stage: Stage): void {
 
 export const divergingClusterStates: readonly Scenario[] = [
   {
-    name: 'I21 one node is elected by a row with sync off, and the next one by the row that switches it on',
-    why: 'the first one was promoted without the hold',
+    name: 'I21 one node is elected by a cluster state with sync off, and the next by the one that switches sync on',
+    why: 'the first node was promoted without the commit hold',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       switchesOnAlone(stage);
       electsTwo(stage);
     },
     without: {
-      rule: 'the lease of a rival is waited for unless it has met a row that wishes sync',
+      rule: "a rival's lease is waited for unless the rival has seen a cluster state with sync on",
       replacements: one('core/election/rivals.js', 'foughtOver(k).every(showedSyncToRival)', 'true'),
       shows: /S1|S2/,
     },
   },
   {
-    name: 'I8 the row that switches sync on gets to a candidate after it has decided',
-    why: 'the next candidate finds sync wished on the only voter that both have held',
+    name: 'I8 the cluster state that switches sync on reaches a candidate after it has decided',
+    why: 'the next candidate finds sync configured on the only voter that both have held',
     setting: { nodes: 7, names: '', neverMaster: ['n3', 'n4', 'n5', 'n6', 'n7'] },
     play(stage) {
       const first = ['n2', 'n4', 'n5'];
       stage.cut(['n6', 'n7'], first);
       stage.at('n2', 'promoting', () => {
-        // What a WAL receiver of n2 brings in the last moment, and n2 passes on to one of its followers.
+        // The WAL receiver of n2 gets this WAL at the last moment, and n2 passes it on to one follower.
         stage.cut('n2', first);
         const { branch, end } = stage.server('n1');
         for (const name of ['n2', 'n3']) stage.server(name).recovery.received(branch, end);
@@ -88,19 +94,19 @@ export const divergingClusterStates: readonly Scenario[] = [
       });
       switchesOnAlone(stage);
       stage.untilDecision('n2', 'promoted');
-      // Until its processes are gone it acknowledges as with sync off (docs/internals/gaps.md).
+      // Until its processes are gone, n2 acknowledges as with sync off (docs/internals/gaps.md).
       stage.run(1000);
       writesOn(stage, ['n1', 'n2'], 15_000);
     },
     without: {
-      rule: 'a server that comes out of recovery with such a row and without the hold is fenced',
+      rule: 'a server that leaves recovery with sync configured and without the commit hold is fenced',
       replacements: one('core/election/promotion.js', "e.sent.has('without hold')", 'false'),
       shows: /S1|S2|S3|S4/,
     },
   },
   {
     name: 'I29 a standby that was promoted in psql meets one that has not replayed the pause',
-    why: 'its timeline is the later one, and its own row has no pause',
+    why: 'the promoted standby has the later timeline, and its own cluster state has no pause',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.isolate('n2');
@@ -115,7 +121,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 90_000, undefined, 200);
     },
     without: {
-      rule: 'a pause in the newest row that was seen forbids a promotion, too',
+      rule: 'a pause in the newest cluster state that was seen forbids a promotion, too',
       replacements: [
         ...one('core/election/freeze.js', '[registry, k.registry ?? registry]', '[registry]'),
         ...forkUnknown,
@@ -124,8 +130,8 @@ export const divergingClusterStates: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a node whose address is changed is elected, and the next one by the row in which it has no vote',
-    why: 'that row was on no majority',
+    name: 'I21 a node with a changed address is elected, and the next one by a cluster state in which the first has no vote',
+    why: 'that cluster state was on no majority',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       stage.at('n1', 'voter-removed', () => stage.isolate('n1'));
@@ -134,20 +140,20 @@ export const divergingClusterStates: readonly Scenario[] = [
           node.name === 'n2' ? { ...node, conninfo: `${node.conninfo} hostaddr=10.0.0.2` } : node,
         ),
       );
-      stage.until('n1 has the row', () => stage.row('n1').voters.length === 2);
+      stage.until('n1 has the cluster state', () => stage.row('n1').voters.length === 2);
       stage.powerOff('n1');
       workerStartsServer(stage, 'n1');
       electsTwo(stage);
     },
     without: {
-      rule: 'who votes by the row beside a ballot may be a rival',
+      rule: 'a voter in the cluster state beside a ballot may be a rival',
       replacements: one('core/election/rivals.js', '...before, ', ''),
       shows: /S1/,
     },
   },
   {
-    name: 'I21 a new node is elected by the row that gives it a vote, which only its worker has read',
-    why: 'it is a voter in no row that the next candidate sees',
+    name: 'I21 a new node is elected by the cluster state that makes it a voter, which only its worker has read',
+    why: 'it is a voter in no cluster state that the next candidate sees',
     setting: {
       nodes: 4,
       names: '',
@@ -156,7 +162,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     },
     play(stage) {
       votesByUnreplicatedState(stage);
-      // Until n1 has been silent for so long that nobody takes it for a rival.
+      // Wait until n1 has been silent for so long that no node takes it for a rival.
       for (const name of ['n2', 'n4']) stage.host(name).hookWorks = false;
       stage.run(30_000);
       stage.host('n4').hookWorks = true;
@@ -168,7 +174,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n4'], 15_000);
     },
     without: {
-      rule: 'who is registered by the row beside a ballot may be a rival',
+      rule: 'a node that is registered in the cluster state beside a ballot may be a rival',
       replacements: one(
         'core/election/rivals.js',
         '[...everybody(obs?.registry ?? null).values()]',
@@ -178,8 +184,8 @@ export const divergingClusterStates: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 a new node is elected and stays master, by a row in which it has no vote',
-    why: 'its epoch takes the voters from the row in force',
+    name: 'I23 a new node is elected and stays master, by a cluster state in which it has no vote',
+    why: 'its epoch takes the voters from the cluster state in force',
     setting: { nodes: 4, names: '', neverMaster: standbys },
     play(stage) {
       votesByUnreplicatedState(stage);
@@ -188,7 +194,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 a worker reads the row that switches sync on after it has asked for a promotion, and dies',
+    name: 'I22 a worker requests a promotion, then reads the cluster state that switches sync on, and dies',
     why: 'its guard would wait until T, and the next candidate waits for lease_ttl',
     setting: {
       nodes: 3,
@@ -201,7 +207,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       const n2 = stage.host('n2');
       switchesOnAlone(stage);
       stage.at('n2', 'nodes-frozen', () => {
-        // fencing_command takes 900 ms, in which n1 is back; the first look at it is slow.
+        // fencing_command takes 900 ms. n1 comes back meanwhile, and the first poll of it is slow.
         const { tail } = world.random;
         world.random.tail = (...range) => (range[1] === 3000 ? 900 : tail.apply(world.random, range));
         stage.heal('n1', 'n2');
@@ -219,7 +225,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 20_000);
     },
     without: {
-      rule: 'the guard waits until T only by a row that names this node as the master',
+      rule: 'the guard waits until T only by a cluster state that names this node as the master',
       replacements: [
         ...one(
           'core/guard-deadline.js',

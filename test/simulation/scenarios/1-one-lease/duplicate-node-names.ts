@@ -1,4 +1,7 @@
-/** The worker of a host that was given up runs on beside its dead server, and another server has got its name (I21, I23). */
+/**
+ * A host was given up, and its worker keeps running beside the dead server. Another server has taken over its
+ * node name (I21, I23).
+ */
 import { streamConninfo } from '../../model/cluster.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -20,7 +23,10 @@ function registerN3(stage: Stage, conninfo: string, master: string): void {
   stage.run(20_000);
 }
 
-/** That host becomes node n3, and host n3 is off. Gives the step by which host n3, once it has booted, takes the name back. */
+/**
+ * Makes `host` node n3, and powers host n3 off. The returned step gives the name back to host n3 once it has
+ * booted.
+ */
 export function runsAsN3(stage: Stage, host: string): (master: string) => void {
   const old = stage.host(host);
   const { nodes, voters } = stage.row('n1');
@@ -41,10 +47,10 @@ export function runsAsN3(stage: Stage, host: string): (master: string) => void {
   return (master) => registerN3(stage, conninfoOf('n3'), master);
 }
 
-/** Host n4 is node n3 at first. Its server dies for good, host n3 takes that name and becomes the master. */
+/** Host n4 starts as node n3. Its server dies for good. Host n3 takes over the name and becomes master. */
 function leadsBesideOldWorker(stage: Stage): void {
   const takesName = runsAsN3(stage, 'n4');
-  // The story begins here.
+  // The setup ends here.
   crashesForGood(stage, 'n4');
   stage.run(20_000);
   stage.boot('n3');
@@ -71,8 +77,8 @@ const resignsAnyway = {
 
 export const duplicateNodeNames: readonly Scenario[] = [
   {
-    name: 'I21 the worker of a replaced host runs on, its namesake is the master, and the votes of that one are reset',
-    why: 'it resigns for a server that is not its own',
+    name: 'I21 the worker of a replaced host keeps running, and the master with the same node name has its votes reset',
+    why: 'the old worker would resign for a server that is not its own',
     setting: { nodes: 4, names: '' },
     play(stage) {
       leadsBesideOldWorker(stage);
@@ -89,8 +95,8 @@ export const duplicateNodeNames: readonly Scenario[] = [
     without: { ...resignsAnyway, shows: /^S1: / },
   },
   {
-    name: 'I21 the worker of a replaced host runs on, its namesake is the master, and loses one session',
-    why: 'each try for the vote of the master before has found that resignation again',
+    name: 'I21 the worker of a replaced host keeps running, and the master with the same node name loses one session',
+    why: "each of the master's vote requests would find the old worker's resignation again",
     setting: { nodes: 4, names: '' },
     play(stage) {
       leadsBesideOldWorker(stage);
@@ -103,8 +109,8 @@ export const duplicateNodeNames: readonly Scenario[] = [
     without: { ...resignsAnyway, shows: /lease-lapsed/ },
   },
   {
-    name: 'I21 the worker of a replaced host runs on, its namesake is the master, and loses power',
-    why: 'its looks pass for those of the master',
+    name: 'I21 the worker of a replaced host keeps running, and the master with the same node name loses power',
+    why: "the old worker's polls pass for those of the master",
     setting: { nodes: 4, names: '' },
     play(stage) {
       leadsBesideOldWorker(stage);
@@ -113,7 +119,7 @@ export const duplicateNodeNames: readonly Scenario[] = [
       stopOldWorker(stage, 'n4', streamConninfo('n4', 'n1'));
     },
     without: {
-      rule: 'beside a dead server a worker is silent while another one leads under its name',
+      rule: 'the worker of a dead server stays silent while another node leads under its name',
       replacements: one('core/detection/polling.js', 'if (!leadsAnotherByItsName(k))', 'if (true)'),
       shows: /^L1: /,
     },

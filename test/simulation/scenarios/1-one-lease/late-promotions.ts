@@ -1,4 +1,6 @@
-/** A standby was asked to promote and leaves recovery late, whatever became of the worker that asked (I21, I17). */
+/**
+ * A standby was asked to promote and leaves recovery late, after the worker that asked has died (I21, I17).
+ */
 
 import { trustsAtOnce } from '../2-hold-or-fence/slow-promotion-requests.js';
 import { one, type Scenario, type Without } from '../scenario.js';
@@ -6,11 +8,11 @@ import type { Stage } from '../stage.js';
 import { crashesForGood, removeNode, waitsToPromote, writesOn } from '../steps/cluster.js';
 
 interface Late {
-  /** Leaves recovery so long after it was asked to. */
+  /** The server leaves recovery this long after the request. */
   readonly lateMs: number;
-  /** Its next worker is started so long after the end of the one that asked. */
+  /** The next worker starts this long after the first one died. */
   readonly againMs?: number;
-  /** What happens when that one ends. */
+  /** Runs when the first worker dies. */
   readonly meanwhile?: () => void;
 }
 
@@ -40,7 +42,9 @@ function promotedLate(stage: Stage, name: string, { lateMs, againMs, meanwhile }
   stage.run(30_000);
 }
 
-/** The first file of its timeline is there, with a number so much higher. */
+/**
+ * The first WAL file of n2's new timeline already exists. Its timeline number is `higher` above the old one.
+ */
 function hasNextFile(stage: Stage, higher: number): void {
   const meanwhile = () => {
     stage.isolate('n2');
@@ -49,12 +53,12 @@ function hasNextFile(stage: Stage, higher: number): void {
   promotedLate(stage, 'n2', { lateMs: 40_000, againMs: 200, meanwhile });
 }
 
-/** Its worker asks for a promotion, is killed, and stays away. */
+/** The worker of `name` requests a promotion, is killed, and stays away. */
 function asksAndDies(stage: Stage, name: string): void {
   stage.at(name, 'promoting', () => stage.cluster.world.after(30, () => stage.host(name).killWorker()));
 }
 
-/** Its promotion comes after that, and clients write there and on the master. */
+/** Removes `name` before its promotion completes. Clients then write there and on the master. */
 function removedAsAsked(stage: Stage, name: string, master: string, goOn: () => void): void {
   removeNode(stage, name, master);
   stage.until('it is no voter', () => !stage.row(master).voters.some((voter) => voter.name === name));
@@ -66,7 +70,10 @@ function removedAsAsked(stage: Stage, name: string, master: string, goOn: () => 
   }
 }
 
-/** Its postmaster hangs from the request for a promotion on, and the worker that asked dies: no reload, no promotion, no new session. */
+/**
+ * The postmaster hangs from the promotion request on, so it handles no reload, promotion or new session. The
+ * worker that asked dies.
+ */
 function hangsAsAsked(stage: Stage, name: string, forMs: number): void {
   const { server } = stage.host(name);
   const requestPromotion = server.recovery.requestPromotion.bind(server.recovery);
@@ -90,14 +97,14 @@ function hangsAsAsked(stage: Stage, name: string, forMs: number): void {
 }
 
 const mustShow: Omit<Without, 'shows'> = {
-  rule: 'no vote before what the files of its server say is in force',
+  rule: 'a server gives no vote until the settings in its files are in force',
   replacements: [],
   inModel(cluster) {
     for (const { server } of cluster.hosts) server.votesEarly = true;
   },
 };
 
-/** Promotions that were asked for, by the number of the timeline that was told. */
+/** Makes the core count a requested promotion only if its announced timeline satisfies `isAhead`. */
 const promisesOf = (isAhead: string) => [
   ...one(
     'core/history/ranking.js',
@@ -107,13 +114,13 @@ const promisesOf = (isAhead: string) => [
   ...trustsAtOnce,
 ];
 
-/** Its next worker leaves the commits of such a server alone: then the guard is what is left. */
+/** Keeps the next worker from holding the commits of such a server, so that only the guard protects it. */
 const withoutHold = one('core/roles/standby.js', ' && !isAskedToPromote(obs)', '');
 
 export const latePromotions: readonly Scenario[] = [
   {
-    name: 'I21 a promotion takes seconds, and the worker that asked for it is killed',
-    why: 'the server is in recovery when the next one is elected, and leaves it all the same',
+    name: 'I21 a promotion takes seconds, and the worker that requested it is killed',
+    why: 'the server is still in recovery when the next master is elected, and leaves recovery anyway',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.server('n1').startFails = true;
@@ -126,8 +133,8 @@ export const latePromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the same, and the next worker finds a standby',
-    why: 'it would stand the guard down, which alone ends that server in time',
+    name: 'I21 a promotion is slow, and the restarted worker finds its server still in recovery',
+    why: 'the new worker would stand down the guard, and only the guard stops that server in time',
     setting: { nodes: 3, names: '' },
     play(stage) {
       promotedLate(stage, 'n2', { lateMs: 20_000, againMs: 200, meanwhile: () => stage.isolate('n2') });
@@ -143,40 +150,40 @@ export const latePromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the same, when the first file of the new timeline is there',
-    why: 'the number that shows is the next one already, and nothing seemed to be asked for beyond that',
+    name: 'I21 a worker restarts during a slow promotion, after the first WAL file of the new timeline was created',
+    why: 'the server already shows the new timeline number, so no promotion seems to be pending',
     setting: { nodes: 3, names: '' },
     play(stage) {
       hasNextFile(stage, 1);
     },
     without: {
-      rule: 'what shows while a server leaves recovery may be the next timeline',
+      rule: 'a server that is leaving recovery may already show its next timeline',
       replacements: promisesOf('timeline > obs.timeline'),
       shows: /^S[13]: /,
     },
   },
   {
-    name: 'I21 the same, when a number is passed over',
-    why: 'a promotion takes the first number without a history file (P32), and another one was promised',
+    name: 'I21 a worker restarts during a slow promotion that skips a timeline number',
+    why: 'a promotion takes the first number without a history file (P32), which is not the announced one',
     setting: { nodes: 3, names: '' },
     play(stage) {
       hasNextFile(stage, 2);
     },
     without: {
-      rule: 'a promotion that was asked for may make a later timeline than was told',
+      rule: 'a requested promotion may create a later timeline than was announced',
       replacements: promisesOf('timeline >= obs.timeline'),
       shows: /^S[13]: /,
     },
   },
   {
-    name: 'I21 the former master is promoted again and leaves recovery late, and its next worker stands for election at once',
-    why: 'that worker has asked for nothing, and the guard was stood down',
+    name: 'I21 the former master is slow to be promoted again, and its restarted worker stands for election at once',
+    why: 'the new worker has requested no promotion, so it would stand down the guard',
     setting: { nodes: 3, names: '', settings: { fastFailover: false } },
     play(stage) {
       promotedLate(stage, 'n1', { lateMs: 25_000, againMs: 200, meanwhile: () => stage.isolate('n1') });
     },
     without: {
-      rule: 'the guard stays armed in an election, too, where another one was to end with a promotion',
+      rule: 'the guard stays armed during an election if an earlier election requested a promotion',
       replacements: [
         ...one(
           'core/guard-deadline.js',
@@ -190,7 +197,7 @@ export const latePromotions: readonly Scenario[] = [
   },
   {
     name: 'I21 a node that was asked to promote is removed before it has left recovery',
-    why: 'who is removed gets back its own names, and its guard stands down: then it would acknowledge beside the master',
+    why: 'a removed node gets its own standby names back and its guard stands down, so it would acknowledge beside the master',
     setting: { nodes: 5, names: 'ANY 1 (n3, n4)', onlyOnMaster: true, neverMaster: ['n3', 'n4'] },
     play(stage) {
       const goOn = waitsToPromote(stage.server('n2').recovery);
@@ -202,14 +209,14 @@ export const latePromotions: readonly Scenario[] = [
       removedAsAsked(stage, 'n2', master, goOn);
     },
     without: {
-      rule: 'who was asked to promote keeps the hold when it is removed',
+      rule: 'a node that was asked to promote keeps the commit hold when it is removed',
       replacements: one('core/replication/membership.js', '!isAskedToPromote(link.obs)', 'true'),
       shows: /^S[123]: /,
     },
   },
   {
     name: 'I21 a standby is asked to promote while its postmaster hangs',
-    why: 'its vote is free, and nothing tells yet that it was asked: the next candidate would not wait for its lease',
+    why: 'its vote is free and the request does not show yet, so the next candidate would not wait for its lease',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -227,8 +234,8 @@ export const latePromotions: readonly Scenario[] = [
     without: { ...mustShow, shows: /^S[13]: / },
   },
   {
-    name: 'I17 the same with synchronous replication',
-    why: 'the next candidate would write over what tells whose timeline that one makes',
+    name: 'I17 with sync on, a standby is asked to promote while its postmaster hangs',
+    why: 'the next candidate would overwrite the record of which election that timeline belongs to',
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const { server } = stage.host('n2');

@@ -1,11 +1,14 @@
-/** Two masters, or none without need: when a lease ends (I1, I4), who may be started (I18), which votes count (I17, I21), membership (I23, I24). */
+/**
+ * Two masters, or a needless outage: when a lease ends (I1, I4), which server may start (I18), which votes
+ * count (I17, I21), and changes of membership (I23, I24).
+ */
 
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { acceptsNoSessions, expectDead, mustServe, removeNodes, resetVotes } from '../steps/cluster.js';
 import { stopsStreaming, takesNoStandby } from '../steps/streams.js';
 
-/** That worker says something on the session that holds its vote on that voter. */
+/** Waits until `worker` sends a statement on the session that holds its vote on `voter`. */
 function untilHeard(stage: Stage, voter: string, worker: string): void {
   const since = stage.now;
   const sessions = () => [...stage.server(voter).sessions].filter(({ owner }) => owner === worker);
@@ -13,7 +16,10 @@ function untilHeard(stage: Stage, voter: string, worker: string): void {
   stage.until(`${worker} is heard on ${voter}`, isHeard, 6000);
 }
 
-/** The worker of the master comes back just before the guard's end, and what it sends with its votes is slow. */
+/**
+ * The master's worker comes back just before the guard's deadline, and its statements after the votes are
+ * slow.
+ */
 function startsAgainLate(stage: Stage, slowMs: number): void {
   const host = stage.host('n1');
   host.killWorker();
@@ -29,7 +35,7 @@ function startsAgainLate(stage: Stage, slowMs: number): void {
 
 export const leaseEnds: readonly Scenario[] = [
   {
-    name: 'I1 the answer to a renewal comes late, then the master is cut off',
+    name: 'I1 the answer to a renewal comes late, and the master is then cut off',
     why: 'the voter counts from the moment at which it was asked, long before its answer arrived',
     setting: { nodes: 3, names: '', settings: { leaseTtlMs: 14_900 } },
     play(stage) {
@@ -53,8 +59,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I4 the lease is over, and ending the server takes long',
-    why: 'without the votes that are left nobody else is elected beside it',
+    name: 'I4 the lease has ended, and stopping the server takes long',
+    why: 'the worker keeps its remaining votes, so no other node is elected meanwhile',
     setting: { nodes: 4, names: '' },
     play(stage) {
       for (const name of ['n2', 'n3', 'n4']) stopsStreaming(stage, name);
@@ -87,8 +93,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a node is to be brought back, and the vote that would do without it is about to run out',
-    why: 'a vote that is not renewed any more is none to count on when another one is given back',
+    name: 'I17 a node is to be brought back, and the vote that would replace its own is about to expire',
+    why: 'the master cannot count on a vote that is no longer renewed when it releases another one',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.cluster.watcher.steady = true;
@@ -108,8 +114,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I18 a supervisor starts the server again while its worker ends it',
-    why: 'between the end of its processes and the marks in its files lie some milliseconds',
+    name: 'I18 a supervisor restarts the server while its worker is fencing it',
+    why: 'some milliseconds lie between killing the processes and writing the fence',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -129,8 +135,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I20 the master is cut off with sync in effect',
-    why: 'what was not acknowledged waits, and it is fenced before it sees the others again',
+    name: 'I20 the master is cut off while sync is on',
+    why: 'unacknowledged commits wait, and the master is fenced before it sees the others again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.writeAll();
@@ -144,8 +150,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 one standby has long lost the master, another one saw it until now',
-    why: 'the lease was renewed as long as somebody saw it',
+    name: 'I21 one standby lost the master long ago, and another one saw it until now',
+    why: 'the lease was renewed as long as any standby saw the master',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -153,7 +159,7 @@ export const leaseEnds: readonly Scenario[] = [
       stage.run(30_000);
       stage.expectDecided('master-seen-by-peer', 'n2');
       stage.cut('n1', 'n3');
-      // The voter ends the session early, and the master does not hear of it.
+      // The voter ends the session early, and the master does not notice.
       resetVotes(stage, 'n1', ['n3']);
       expectDead(stage, 'n1', 'promoting');
       stage.untilAnyMaster(['n2', 'n3']);
@@ -161,8 +167,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 a worker that is started again has its votes before T, and the looks with them after it',
-    why: 'who holds the votes of a majority may keep its server, however loaded the machines are',
+    name: 'I22 a worker that is started again has its votes before T, but its polls finish after T',
+    why: 'a worker with a majority of the votes may keep its server, however loaded the machines are',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.cluster.watcher.steady = true;
@@ -175,8 +181,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 a promotion that waited under hold is established, and its worker hangs at once',
-    why: 'from then on it acknowledges: the guard has to be there before',
+    name: 'I22 a promotion that waited under the commit hold is established, and its worker hangs at once',
+    why: 'the server acknowledges from then on, so the guard must be armed before',
     setting: { nodes: 5, names: '', neverMaster: ['n5'] },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
@@ -190,7 +196,7 @@ export const leaseEnds: readonly Scenario[] = [
       stage.untilDecision('n2', 'promoted');
       stage.untilDecision('n2', 'election-aborted');
       stage.at('n2', 'epoch-established', () => {
-        // What it has sent takes effect; it hangs before it hears of that.
+        // The worker's statement takes effect, and the worker hangs before it gets the answer.
         stage.cluster.world.after(0.1, () => stage.host('n2').stallWorker());
         stage.cluster.world.after(50, () => stage.isolate('n2'));
       });
@@ -202,8 +208,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 two nodes are removed, one after the other, beside a cut',
-    why: 'a majority of three that were left may hold none of a majority of five',
+    name: 'I23 two nodes are removed one after the other during a partition',
+    why: 'a majority of the remaining three may share no voter with a majority of the five',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.writeAll();
@@ -216,7 +222,7 @@ export const leaseEnds: readonly Scenario[] = [
   },
   {
     name: 'I23 a node is removed while two others are lost',
-    why: 'without it the master has no majority any more',
+    why: 'without that node the master has no majority',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.cluster.watcher.steady = true;
@@ -231,8 +237,8 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I24 a node is removed that alone of the set has a commit, then the master dies',
-    why: 'who is no voter is waited for in vain',
+    name: 'I24 a node is removed that is the only member of R with a commit, and the master then dies',
+    why: 'a candidate would wait in vain for a node that is no voter',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       stage.stallStream('n2');
@@ -249,7 +255,7 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 two nodes alone have both become master, and see each other again',
+    name: 'I25 two nodes alone in a cluster have both become master, and see each other again',
     why: 'no majority decides between them: the newer epoch does',
     setting: { nodes: 2, names: '' },
     play(stage) {

@@ -1,4 +1,7 @@
-/** Sync off: between two looks of the next candidate somebody has got a lease, and no session is left to tell of it (I21). */
+/**
+ * Sync off: a node gets a lease between two polls of the next candidate, and leaves no session that shows it
+ * (I21).
+ */
 import { openRequest } from '../../../../src/core/model/plan.js';
 import { makesStandbyMaster } from '../2-hold-or-fence/cancelled-handovers.js';
 import { one, type Scenario, type Without } from '../scenario.js';
@@ -6,21 +9,24 @@ import type { Stage } from '../stage.js';
 import { insistOnSwitchover, resetVotes, seemsDead, writesOn } from '../steps/cluster.js';
 import { noNotice, remembersLetGo, rivalsUnawaited, silenceProves } from '../steps/removed-lease-waits.js';
 
-/** n1 crashes and is cut off. While n2 waits for its lease it reaches that voter again, just after n2 has looked there. */
+/**
+ * n1 crashes and is cut off. While n2 waits for the lease to end, n1 reaches `voter` again just after n2 has
+ * polled it.
+ */
 function isBackAfterPoll(stage: Stage, voter: string): void {
   stage.run(20_000);
   seemsDead(stage, 'n1', ['n2', voter]);
   stage.server('n1').crash('kill -9');
   stage.run(8000);
   const { sessions } = stage.server(voter);
-  stage.until(`n2 looks at ${voter}`, () =>
+  stage.until(`n2 polls ${voter}`, () =>
     [...sessions].some(({ owner, idleSince }) => owner === 'n2' && idleSince > stage.now - 1.5),
   );
   stage.run(20);
   stage.heal('n1', voter);
 }
 
-/** Its guard ends the server when the lease is over. */
+/** The guard of n1 stops the server when the lease ends. */
 function workerDiesAsPromoted(stage: Stage): void {
   stage.untilDecision('n1', 'promoting', 4000);
   stage.run(5);
@@ -34,8 +40,8 @@ const ballotTellsNothing: Without = {
 
 export const leasesBetweenPolls: readonly Scenario[] = [
   {
-    name: 'I21 the former master is promoted again between two looks at the witness, and its worker dies',
-    why: 'only its ballot tells that its worker was there',
+    name: 'I21 the former master is promoted again between two polls of the witness, and its worker dies',
+    why: 'only the ballot shows that its worker was there',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       isBackAfterPoll(stage, 'w1');
@@ -45,8 +51,8 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     without: ballotTellsNothing,
   },
   {
-    name: 'I21 the same between two looks at a node, from which it is cut off again',
-    why: 'there the ballot tells whose it is',
+    name: 'I21 the former master is promoted again between two polls of a node, loses its worker, and is cut off again',
+    why: 'on a node, the ballot shows which candidate wrote it',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       isBackAfterPoll(stage, 'n3');
@@ -58,8 +64,8 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     without: ballotTellsNothing,
   },
   {
-    name: 'I21 the former master has a new epoch between two looks at its voter, its worker dies, and it is cut off again',
-    why: 'only the row of that epoch tells that its worker was there',
+    name: 'I21 the former master starts a new epoch between two polls of its voter, loses its worker, and is cut off again',
+    why: 'only the cluster state of that epoch shows that its worker was there',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       isBackAfterPoll(stage, 'n3');
@@ -71,7 +77,7 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     },
     without: {
       ...silenceProves,
-      // That row would do.
+      // The new cluster state alone would make n2 wait.
       replacements: [
         ...silenceProves.replacements,
         ...one('core/links/signs-of-life.js', 'k.seenByPeerAt = k.now;', ';'),
@@ -79,8 +85,8 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a target sees the master that hands over as a standby, and stands still until that is called off',
-    why: 'the newest row tells of no handover any more, and the look is of the time when there was one',
+    name: 'I21 a switchover target sees the old master as a standby, and hangs until the handover is cancelled',
+    why: 'the newest cluster state shows no handover any more, and the poll dates from the handover',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.writeAll();
@@ -105,7 +111,7 @@ export const leasesBetweenPolls: readonly Scenario[] = [
       stage.host('n2').resumeWorker();
       stage.run(30_000);
     },
-    // Asked again in the freeze, that session is over in this play.
+    // The core checks again while re-pointing, and in this scenario the session has ended by then.
     without: { ...makesStandbyMaster(/S1/), replacements: remembersLetGo },
   },
 ];

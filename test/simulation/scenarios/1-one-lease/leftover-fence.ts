@@ -1,4 +1,7 @@
-/** Sync off: a master that was fenced once and still has that mark, since its role may not take it away (I21). */
+/**
+ * Sync off: a master that was once fenced still has pg_keeper.fenced set, because its worker's role may not
+ * reset it (I21).
+ */
 
 import { makesStandbyMaster } from '../2-hold-or-fence/cancelled-handovers.js';
 import type { Scenario } from '../scenario.js';
@@ -13,7 +16,9 @@ import {
 
 const others = ['n3', 'n4', 'n5'];
 
-/** n1 crashes and is elected again. Its worker has no right to reset pg_keeper.fenced, which the adapter puts up with. */
+/**
+ * n1 crashes and is elected again. Its worker may not reset pg_keeper.fenced, which the adapter tolerates.
+ */
 function leadsAgainWithFenceSet(stage: Stage): void {
   const server = stage.server('n1');
   const alterSystem = server.alterSystem.bind(server);
@@ -30,8 +35,8 @@ function leadsAgainWithFenceSet(stage: Stage): void {
 
 export const leftoverFence: readonly Scenario[] = [
   {
-    name: 'I21 a master with an old mark hands over, a supervisor starts its server, and the handover is called off',
-    why: 'no mark tells others which standby stays one',
+    name: 'I21 a master with pg_keeper.fenced still set hands over, a supervisor starts its server, and the handover is cancelled',
+    why: 'the setting does not tell other nodes whether this standby will stay one',
     setting: { nodes: 5, names: '', neverMaster: others },
     play(stage) {
       const server = stage.server('n1');
@@ -39,7 +44,7 @@ export const leftoverFence: readonly Scenario[] = [
       stage.at('n1', 'handing-over', () => acceptsNoSessions(stage, 'n2', others));
       stage.at('n1', 'handover-stopped', () => {
         server.start();
-        // In the second round of n2, shortly before n1 gives up on it.
+        // This falls into the second round of n2, shortly before n1 gives up on it.
         stage.cluster.world.after(3500, () => {
           stage.cut('n1', others);
           resetVotes(stage, 'n1', others);
@@ -52,7 +57,7 @@ export const leftoverFence: readonly Scenario[] = [
       } finally {
         Reflect.deleteProperty(stage.server('n2'), 'accept');
         Reflect.deleteProperty(server, 'alterSystem');
-        // The right is given, and the worker started again.
+        // The privilege is granted, and the worker restarts.
         restartWorker(stage);
       }
     },

@@ -1,13 +1,14 @@
 /**
- * How PostgreSQL's locks behave: one for each database (A9), kept on a standby for a dead master (B7), kept after an error (B8). Statements
- * carry these rules, so the mistakes are made in their model; `vote-sessions.test.ts` has the real ones.
+ * PostgreSQL's locks are separate in each database (A9), stay on a standby after the master dies (B7), and
+ * survive an error (B8). SQL statements carry these rules, so the removals change the model.
+ * `vote-sessions.test.ts` tests the real statements.
  */
 import { mistakenly } from '../../mutations/mutation.js';
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { writesOn } from '../steps/cluster.js';
 
-/** Something between that worker and that voter has another database under the name of the registry. */
+/** A proxy between `worker` and `voter` maps the registry's database name to another database. */
 export function landsInOtherDatabase(stage: Stage, worker: string, voter: string): void {
   const server = stage.server(voter);
   const accept = server.accept.bind(server);
@@ -18,7 +19,7 @@ export function landsInOtherDatabase(stage: Stage, worker: string, voter: string
 
 export const lockBehaviour: readonly Scenario[] = [
   {
-    name: 'A9 a candidate asks for the vote of a witness in another database than the master holds it in',
+    name: "A9 a candidate asks for a witness's vote in another database than the one in which the master holds it",
     why: 'PostgreSQL grants the same key once in each database',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
@@ -51,14 +52,14 @@ export const lockBehaviour: readonly Scenario[] = [
       stage.expect('the commit is there', stage.has(next, commit));
     },
     without: {
-      rule: 'all that an election needs is in one row of a table that no migration locks',
+      rule: 'an election reads only one row, of a table that no migration locks',
       replacements: [],
       inModel: (cluster) => mistakenly(cluster, 'looks-read-node-info'),
       shows: /^L1: /,
     },
   },
   {
-    name: 'B8 the try of a candidate for a vote fails after the lock is taken',
+    name: "B8 a candidate's vote request fails after the lock was taken",
     why: 'the lock survives the error, and its holder does not know that it has it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {

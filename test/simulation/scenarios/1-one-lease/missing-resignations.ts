@@ -1,11 +1,13 @@
-/** Sync off: a former master's worker that lives, and has no look by which it would resign (I21). */
+/**
+ * Sync off: a former master's worker keeps running, but has no poll result that would make it resign (I21).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import { insistOnSwitchover, mustServe } from '../steps/cluster.js';
 
 export const missingResignations: readonly Scenario[] = [
   {
-    name: 'I21 the host of the master boots as a standby, and people stop that server while its worker is young',
+    name: "I21 the master's host boots as a standby, and an operator stops that server soon after its worker started",
     why: 'that worker is never silent, and has not seen a standby for T',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -13,7 +15,7 @@ export const missingResignations: readonly Scenario[] = [
       stage.run(20_000);
       stage.powerOff('n1');
       stage.run(5000);
-      // By people's hand: a server that is marked as fenced would be started again.
+      // An operator makes it a standby. The worker would restart a server that is marked as fenced.
       server.standbySignal = true;
       server.alterSystem({ primaryConninfo: '' });
       stage.bootServerFirst('n1');
@@ -24,13 +26,13 @@ export const missingResignations: readonly Scenario[] = [
       server.start();
     },
     without: {
-      rule: 'a worker that is T old resigns for a standby that is down',
+      rule: 'a worker that has run for T resigns for a standby that is down',
       replacements: one('core/resignation.js', 'false : isPlainStandby(k)', 'false : null'),
       shows: /^L1: /,
     },
   },
   {
-    name: 'I21 the worker of a master with priority 0 dies in a handover, and a supervisor starts both again',
+    name: 'I21 the worker of a master with priority 0 dies in a handover, and a supervisor restarts server and worker',
     why: 'that standby is not fenced, does not stand, and its worker is never silent',
     setting: { nodes: 3, names: '' },
     play(stage) {

@@ -1,4 +1,7 @@
-/** Sync off: notices to a master whose worker is silent. What they prove, and that they cost a master nothing which is back in time (I21, I26). */
+/**
+ * Sync off: notices to a master whose worker is silent. They prove that its lease has ended, and cost it
+ * nothing if it is back in time (I21, I26).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -23,7 +26,7 @@ function expectSameEpoch(stage: Stage): void {
   stage.expect('n1 leads in its epoch', stage.isMaster('n1') && stage.row('n1').epoch === epoch);
 }
 
-/** n1 has just renewed its vote on the witness, and hears nothing from now on. */
+/** n1 renews its vote on the witness, and is then cut off. */
 function fallsSilent(stage: Stage): void {
   stage.cut('n1', 'n2');
   stage.run(6000);
@@ -31,7 +34,7 @@ function fallsSilent(stage: Stage): void {
   stage.cut('n1', 'w1');
 }
 
-/** The witness frees that vote as soon as n2 has looked there under its notice. */
+/** The witness frees that vote as soon as n2 has polled it under its notice. */
 function isResetUnderNotice(stage: Stage): void {
   untilNotice(stage, 'n2', ['w1']);
   stage.run(600);
@@ -40,7 +43,7 @@ function isResetUnderNotice(stage: Stage): void {
 
 export const notices: readonly Scenario[] = [
   {
-    name: 'I26 the worker of the master stands still until notice is given, and is back in time',
+    name: "I26 the master's worker hangs until notice is given, and is back in time",
     why: 'its renewals count for nothing while the notices stand',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -52,14 +55,14 @@ export const notices: readonly Scenario[] = [
       stage.expectNotDecided('server-lost');
     },
     without: {
-      rule: 'who has given notice looks often, and takes it back',
+      rule: 'a node that has given notice polls often, and withdraws the notice',
       replacements: one('core/lease/notice.js', 'link.obsAt + noticePollMs(k.settings)', 'null'),
       shows: /server-lost/,
     },
   },
   {
-    name: 'I26 the same, and whoever has given notice stands still from then on',
-    why: 'nobody takes those notices back',
+    name: "I26 the master's worker is back in time, but the worker that gave notice hangs",
+    why: 'nobody withdraws those notices',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.host('n1').stallWorker();
@@ -75,8 +78,8 @@ export const notices: readonly Scenario[] = [
     },
   },
   {
-    name: 'I26 the worker of the master is started anew, and notice is given on one voter meanwhile',
-    why: 'with less than all votes its claim would begin a new epoch',
+    name: "I26 the master's worker restarts, and notice is given on one voter meanwhile",
+    why: 'without all votes its claim would start a new epoch',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.host('n1').killWorker();
@@ -93,7 +96,7 @@ export const notices: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a master takes a vote anew under a notice, and that session is reset before the next look',
+    name: 'I21 a master retakes a vote under a notice, and that session is reset before the next poll',
     why: 'nobody has seen that session',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
@@ -119,7 +122,7 @@ export const notices: readonly Scenario[] = [
   },
   {
     name: 'I21 lease_ttl is raised on a master that the candidate cannot see, and its vote is reset under the notice',
-    why: 'the notice runs out by the lease_ttl of before',
+    why: 'the notice would expire by the previous lease_ttl',
     setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 4000 } },
     play(stage) {
       stage.host('n2').stallWorker();
@@ -131,13 +134,13 @@ export const notices: readonly Scenario[] = [
       isResetUnderNotice(stage);
     },
     without: {
-      rule: 'a notice lasts until T after the last word',
+      rule: 'a notice lasts until T after the last contact',
       replacements: [...one('core/lease/notice.js', 'Math.max(byLastContact, ', 'Math.max(0, '), ...noTrace],
       shows: /^S1: /,
     },
   },
   {
-    name: 'I21 the clock of a voter is set forward after the last word of the master, and its vote is reset under the notice',
+    name: "I21 a voter's clock jumps forward after the master's last contact, and the vote is reset under the notice",
     why: 'by that clock T is over',
     setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 14_000 } },
     play(stage) {
@@ -154,8 +157,8 @@ export const notices: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the session with a notice is reset, the master is renewed there once more, and is reset as well',
-    why: 'the notice in the next session is another one',
+    name: 'I21 the session with a notice is reset, and the master renews there once more before it is reset too',
+    why: 'the notice in the next session is a new notice',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       fallsSilent(stage);
@@ -178,7 +181,7 @@ export const notices: readonly Scenario[] = [
   },
   {
     name: 'I21 a master falls silent for good, and the first rounds of the election come too early',
-    why: 'the votes that are given back must leave the notices standing',
+    why: 'releasing the votes must leave the notices in place',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       fallsSilent(stage);

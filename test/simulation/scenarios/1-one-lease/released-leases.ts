@@ -1,4 +1,7 @@
-/** With sync off a former master is known to have given up its lease, or its lease is waited for (I21): who may pass for the first. */
+/**
+ * Sync off: a candidate waits for the old lease unless it knows that the master has given it up. These cases
+ * only look that way (I21).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -6,7 +9,7 @@ import { acceptsNoSessions, expectDead, resetVotes, standsAlone } from '../steps
 import { noProof, rivalsUnawaited, silenceProves } from '../steps/removed-lease-waits.js';
 import { pausesReplay, stopsStreaming, takesNoStandby } from '../steps/streams.js';
 
-/** The session of that candidate ends, and what it has asked for on it is not done any more. */
+/** The candidate's session on `name` ends, and the ballot that it sent there is never written. */
 function losesItsBallot(stage: Stage, name: string, candidate: string, andThen: () => void): void {
   const server = stage.server(name);
   const alterSystem = server.alterSystem.bind(server);
@@ -22,7 +25,7 @@ function losesItsBallot(stage: Stage, name: string, candidate: string, andThen: 
 
 export const releasedLeases: readonly Scenario[] = [
   {
-    name: 'I21 the votes of a master are reset, and ending its server takes long',
+    name: 'I21 the votes of a master are reset, and stopping its server takes long',
     why: 'its worker is back on the voters at once, without the locks, and its server still acknowledges',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -38,14 +41,14 @@ export const releasedLeases: readonly Scenario[] = [
       stage.run(2000);
     },
     without: {
-      rule: 'a worker resigns when its server is dead, not while it ends it',
+      rule: 'a worker resigns when its server is dead, not while it is stopping it',
       replacements: one('core/resignation.js', 'role.wasMaster ? false :', 'role.wasMaster ? true :'),
       shows: /^S[13]: |n1 is dead/,
     },
   },
   {
-    name: 'I21 the worker of a master is started again, and a standby that cannot reach the master stands just then',
-    why: 'while its claim runs it has sessions without the locks, and its server acknowledges',
+    name: "I21 the master's worker restarts just as a standby that cannot reach the master stands for election",
+    why: 'during its claim the worker has sessions without the locks, and its server acknowledges',
     setting: { nodes: 4, names: '', neverMaster: ['n3', 'n4'] },
     play(stage) {
       const voters = ['n2', 'n3', 'n4'];
@@ -61,7 +64,7 @@ export const releasedLeases: readonly Scenario[] = [
       const isThere = (voter: string) =>
         [...stage.server(voter).sessions].some(({ owner }) => owner === 'n1');
       stage.until('n1 is back on all', () => voters.every(isThere));
-      // Before it asks for a vote it gets no processor.
+      // The worker gets no CPU time before it asks for a vote.
       stage.host('n1').stallWorker();
       stage.cluster.world.after(1500, () => stage.host('n1').resumeWorker());
       expectDead(stage, 'n1', 'promoting');
@@ -69,8 +72,8 @@ export const releasedLeases: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 synchronous replication is switched off, and the standbys have that row and have not replayed it',
-    why: 'by the row they know the master acknowledges nothing without them, by the row in force it needs nobody',
+    name: 'I21 sync is switched off, and the standbys have received that cluster state but not replayed it',
+    why: 'by the replayed cluster state the master needs the standbys, but by the one in force it acknowledges alone',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.writeAll();
@@ -86,14 +89,14 @@ export const releasedLeases: readonly Scenario[] = [
       stage.run(2000);
     },
     without: {
-      rule: 'whether a lease is waited for is judged by the row in force, too',
+      rule: 'whether a lease is waited for is judged by the cluster state in force, too',
       replacements: one('core/election/freeze.js', ' || awaitLease(k, turn, e)', ''),
       shows: /^S[13]: |n1 is dead/,
     },
   },
   {
-    name: 'I21 the same when the first who is elected afterwards is cut off, and its votes are reset',
-    why: 'by the row in force it acknowledged at once, and only the ballot tells of it',
+    name: 'I21 sync is switched off unknown to most standbys, and the first node elected afterwards is cut off and has its votes reset',
+    why: 'by the cluster state in force that node acknowledged at once, and only its ballot shows that',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const late = ['n3', 'n4', 'n5'];
@@ -117,14 +120,14 @@ export const releasedLeases: readonly Scenario[] = [
       stage.run(20_000);
     },
     without: {
-      rule: 'who else fought for an epoch is waited for by the row in force, too',
+      rule: 'the cluster state in force also decides whether a rival is waited for',
       replacements: one('core/election/freeze.js', 'awaitLateRivals(k, turn, e, registry)', 'false'),
       shows: /^S[13]: |n2 is dead/,
     },
   },
   {
-    name: 'I21 who was elected could long not be reached, is cut off, and its votes are reset',
-    why: 'its worker went to the others all the while, and had their votes until now',
+    name: 'I21 a node that has long been unreachable is elected, is cut off, and has its votes reset',
+    why: 'its worker could connect out all the time, and held the votes until now',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
@@ -134,7 +137,7 @@ export const releasedLeases: readonly Scenario[] = [
         stage.isolate('n2');
         resetVotes(stage, 'n2', others);
       });
-      // The other one that could stand is late.
+      // The only other possible candidate is late.
       stage.server('n3').freeze();
       stage.powerOff('n1');
       stage.writeAll();
@@ -146,8 +149,8 @@ export const releasedLeases: readonly Scenario[] = [
     without: rivalsUnawaited,
   },
   {
-    name: 'I21 a standby that was frozen comes to itself just after the master was cut off',
-    why: 'by its own clock it has not seen the master for long, and the others had until now',
+    name: 'I21 a hung standby wakes up just after the master was cut off',
+    why: 'that standby has not seen the master for long, but the other one did until now',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -159,7 +162,7 @@ export const releasedLeases: readonly Scenario[] = [
       stage.cut('n1', 'n3');
       stage.setPaths(['n3'], ['n1'], 'reject');
       resetVotes(stage, 'n1', ['n3']);
-      // What n3 has of the master is gone by then.
+      // By then n3 shows no trace of the master.
       stage.run(3000);
       server.thaw();
       stage.host('n2').resumeWorker();
@@ -169,8 +172,8 @@ export const releasedLeases: readonly Scenario[] = [
     without: silenceProves,
   },
   {
-    name: 'I21 the ballots of a candidate get lost on the way, and another one fights for the same epoch',
-    why: 'what stands there then is not its own ballot: who wrote it may have been promoted and has the votes until now',
+    name: 'I21 the ballots of a candidate are lost in transit, and another candidate stands for the same epoch',
+    why: 'the ballots on the voters belong to the rival, which may have been promoted and held the votes until now',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
@@ -187,7 +190,7 @@ export const releasedLeases: readonly Scenario[] = [
       stage.run(20_000);
     },
     without: {
-      rule: 'a ballot is its own where the answer says so',
+      rule: "a ballot is the candidate's own only if the voter's answer confirms it",
       replacements: [
         ...one(
           'core/election/freeze-node.js',
@@ -200,8 +203,8 @@ export const releasedLeases: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the server of the master cannot be started again, and its worker lives on',
-    why: 'that worker is never silent for T, and its votes were gone before it could resign with them',
+    name: "I21 the master's server cannot be started again, and its worker keeps running",
+    why: 'that worker is never silent for T, and it lost its votes before it could resign in those sessions',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.server('n1').startFails = true;

@@ -1,4 +1,7 @@
-/** Sync off: what the master's worker says on a voter after the candidate's last look there, and before that one has the vote (I21). */
+/**
+ * Sync off: the master renews a vote after the candidate's last poll of that voter, and before the candidate
+ * has the vote (I21).
+ */
 
 import type { Scenario } from '../scenario.js';
 import { writesOn } from '../steps/cluster.js';
@@ -7,8 +10,8 @@ import { renewsAndIsReset, untilContact } from '../steps/sessions.js';
 
 export const renewalsAfterLastPoll: readonly Scenario[] = [
   {
-    name: 'I21 a late renewal of the master gets through while the candidate asks for that vote, and its session is reset',
-    why: 'by the look before the vote it has been silent for T, and only the one after the vote shows that it was not',
+    name: 'I21 a late renewal of the master arrives while the candidate asks for that vote, and its session is reset',
+    why: 'the poll before the vote shows silence for T, and only the poll after the vote shows the renewal',
     setting: {
       nodes: 2,
       witnesses: 1,
@@ -39,15 +42,15 @@ export const renewalsAfterLastPoll: readonly Scenario[] = [
     without: noticeUnheeded,
   },
   {
-    name: 'I21 a renewal of the master is held up until its vote has run out, and its worker wakes up to the answer',
-    why: 'that answer would bring the vote back, long after the others have found that session silent',
+    name: "I21 a renewal is delayed until the vote has expired, and the master's worker wakes up to the answer",
+    why: 'that answer would revive the vote long after the other nodes found the session silent',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       untilContact(stage, 'n1', 'w1');
       stage.write('n1');
       stage.run(5);
       stage.cut('n1', ['n2', 'w1']);
-      // Else the last look comes with the guard.
+      // Otherwise the last poll coincides with the guard's deadline.
       stage.server('w1').clock.jump(200);
       stage.run(8900);
       stage.host('n1').stallWorker();

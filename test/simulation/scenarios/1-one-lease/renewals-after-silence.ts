@@ -1,4 +1,7 @@
-/** Sync off: the master's session on a voter was seen silent, spoke again, and was reset before the next look (I21). */
+/**
+ * Sync off: the master's session on a voter is seen silent, renews again, and is reset before the next poll
+ * (I21).
+ */
 
 import type { Scenario } from '../scenario.js';
 import { writesOn } from '../steps/cluster.js';
@@ -7,8 +10,8 @@ import { untilContact } from '../steps/sessions.js';
 
 export const renewalsAfterSilence: readonly Scenario[] = [
   {
-    name: 'I21 a silent master renews its vote again while the candidate cannot look there for a moment, and is reset',
-    why: 'its session lasted longer than lease_ttl after the last word that was seen, and T was counted from there',
+    name: 'I21 a silent master renews its vote again while the candidate briefly cannot poll that voter, and is reset',
+    why: 'the session lasted longer than lease_ttl after the last contact that was seen, and T was counted from that contact',
     setting: {
       nodes: 2,
       witnesses: 1,
@@ -23,7 +26,7 @@ export const renewalsAfterSilence: readonly Scenario[] = [
       untilContact(stage, 'n2', 'w1');
       stage.cut('n2', ['n1', 'w1']);
       stage.heal('n1', 'w1');
-      // Less than 0.6 lease_ttl, also with the time that a new session takes.
+      // Less than 0.6 lease_ttl, including the time to open a new session.
       stage.run(6700);
       stage.cut('n1', 'w1');
       stage.endSessionOn('w1', 'n1');
@@ -33,8 +36,8 @@ export const renewalsAfterSilence: readonly Scenario[] = [
     without: silenceProves,
   },
   {
-    name: 'I21 the same with the default times: its worker stands still twice, and the answer to a look is slow',
-    why: 'what that look shows is a second older than its answer',
+    name: 'I21 with default timeouts, a master that hangs twice renews unseen while the answer to a poll is slow',
+    why: 'the result of that poll is a second old when it arrives',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       const n1 = stage.host('n1');
@@ -45,7 +48,7 @@ export const renewalsAfterSilence: readonly Scenario[] = [
       const saidAt = stage.now;
       const at = (ms: number) => stage.run(saidAt + ms - stage.now);
       n1.stallWorker();
-      // From here on n2 looks every 4 s.
+      // From here on, n2 polls every 4 s.
       at(5300);
       stage.endSessionOn('w1', 'n2');
       at(9250);
@@ -55,7 +58,7 @@ export const renewalsAfterSilence: readonly Scenario[] = [
       n1.resumeWorker();
       at(9500);
       n1.stallWorker();
-      // The last sight of n1: the first round of n2 comes just when it takes the lease for over.
+      // n2 sees n1 for the last time, so its first round starts just when it takes the lease for ended.
       at(10_030);
       stage.host('n2').hint();
       at(10_040);
@@ -64,7 +67,7 @@ export const renewalsAfterSilence: readonly Scenario[] = [
       stage.heal('n2', 'w1');
       stage.run(1);
       stage.cut('n2', 'w1');
-      // So that an attempt to connect is under way when the cut ends.
+      // Ensures that a connection attempt is under way when the cut heals.
       at(10_400);
       stage.setPaths(['n2'], ['w1'], 'reject');
       at(10_800);

@@ -1,4 +1,7 @@
-/** Sync off: the host that was given up was the master when its server died. Its worker runs on, and another server gets its name (I21). */
+/**
+ * Sync off: a master's server dies and its host is given up. Its worker keeps running, and another server
+ * gets its node name (I21).
+ */
 import { streamConninfo } from '../../model/cluster.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -9,7 +12,10 @@ import { runsAsN3, stopOldWorker } from './duplicate-node-names.js';
 const others = ['n1', 'n2', 'n4', 'n5'];
 const setting = { nodes: 6, names: '', neverMaster: ['n4', 'n5'] };
 
-/** Host n6 is node n3 at first, and the master. Its server dies for good, and host n3 takes that name. Gives who is master then. */
+/**
+ * Host n6 starts as node n3 and becomes master. Its server dies for good, and host n3 takes over the name.
+ * Returns the next master.
+ */
 function replacesDeadMaster(stage: Stage): string {
   const takesName = runsAsN3(stage, 'n6');
   stage.powerOff('n1');
@@ -18,7 +24,7 @@ function replacesDeadMaster(stage: Stage): string {
   stage.host('n2').resumeWorker();
   stage.boot('n1');
   stage.run(60_000);
-  // The story begins here.
+  // The setup ends here.
   crashesForGood(stage, 'n6');
   const master = stage.untilAnyMaster(['n1', 'n2']);
   stage.run(20_000);
@@ -39,14 +45,14 @@ const resignsUntilItLeads = {
 
 export const replacedMasters: readonly Scenario[] = [
   {
-    name: 'I21 the worker of a replaced master runs on, its namesake is elected, and the votes of that one are reset',
-    why: 'it has resigned under that name since its server died, and does so again in each new session',
+    name: 'I21 the worker of a replaced master keeps running, and the new node of that name is elected and has its votes reset',
+    why: 'the old worker has resigned under that name since its server died, and does so again in each new session',
     setting,
     play(stage) {
       const master = replacesDeadMaster(stage);
       const rival = master === 'n1' ? 'n2' : 'n1';
       stage.host(rival).stallWorker();
-      // A new session of the old worker takes longer than the next try for the vote.
+      // The old worker needs longer for a new session than the candidate for its next vote request.
       stage.powerOff(master);
       stage.untilDecision('n3', 'election-waits');
       stage.host('n6').stallWorker();
@@ -70,8 +76,8 @@ export const replacedMasters: readonly Scenario[] = [
     without: { ...resignsUntilItLeads, shows: /^S1: / },
   },
   {
-    name: 'I21 the worker of a replaced master runs on, and its namesake is the only one to stand',
-    why: 'each try for a vote ends that resignation, and finds it again the next time',
+    name: 'I21 the worker of a replaced master keeps running, and the new node of that name is the only candidate',
+    why: "each vote request ends the old worker's resignation, and finds it again the next time",
     setting,
     play(stage) {
       const master = replacesDeadMaster(stage);

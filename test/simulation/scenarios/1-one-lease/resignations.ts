@@ -1,4 +1,7 @@
-/** Sync off: the word by which a former master spares the others the wait for its lease, and words that are true no more (I21). */
+/**
+ * Sync off: a resignation spares the other nodes the wait for a former master's lease. An outdated
+ * resignation must not count (I21).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import { crashesForGood, mustServe, restartWorker, writesOn } from '../steps/cluster.js';
@@ -8,7 +11,7 @@ const others = ['n2', 'n3'];
 
 export const resignations: readonly Scenario[] = [
   {
-    name: 'I21 the server of the master crashes right after its worker was started anew',
+    name: "I21 the master's server crashes right after its worker restarted",
     why: 'nobody has to wait for a lease whose holder says that it is over',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -30,8 +33,8 @@ export const resignations: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a master has resigned in sessions that it loses, is elected again by new ones, and those are reset on the voters',
-    why: 'the ones that it left behind still say that its server is dead',
+    name: 'I21 a master resigns in sessions that it loses, is elected again through new ones, and the voters reset those',
+    why: 'the abandoned sessions still say that its server is dead',
     setting: { nodes: 3, names: '' },
     play(stage) {
       for (const name of others) stage.host(name).stallWorker();
@@ -54,14 +57,14 @@ export const resignations: readonly Scenario[] = [
       writesOn(stage, ['n1', ...others], 30_000);
     },
     without: {
-      rule: 'who takes a vote ends the sessions that it has left behind there',
+      rule: 'a worker that takes a vote ends its abandoned sessions on that voter',
       replacements: [],
       inModel: keepsLeftSessions,
       shows: /^S1: /,
     },
   },
   {
-    name: 'I21 the server of the master is lost for good, and its worker reaches one of the two others',
+    name: "I21 the master's server is lost for good, and its worker reaches only one of the two other nodes",
     why: 'that worker is never silent, and its resignation is on no majority',
     setting: { nodes: 3, names: '' },
     play(stage) {

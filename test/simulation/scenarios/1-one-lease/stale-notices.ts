@@ -1,4 +1,7 @@
-/** Sync off: notices that the master does not find, and notices that come back though it is there (I21, I26). */
+/**
+ * Sync off: notices that the master does not see, and notices that return although the master is alive (I21,
+ * I26).
+ */
 import { mistakenly } from '../../mutations/mutation.js';
 import { one, type Scenario } from '../scenario.js';
 import { isFull } from '../steps/cluster.js';
@@ -7,8 +10,8 @@ import { landsInOtherDatabase } from './lock-behaviour.js';
 
 export const staleNotices: readonly Scenario[] = [
   {
-    name: 'I26 whoever has given notice is refused by its own server, and looks at nobody',
-    why: 'what it saw in a session that the master has ended is no reason for a notice in the next',
+    name: 'I26 a worker that has given notice is refused by its local server, and stops polling',
+    why: 'what it saw in a session that the master has ended does not justify a notice in the next session',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.host('n1').stallWorker();
@@ -23,13 +26,13 @@ export const staleNotices: readonly Scenario[] = [
       stage.never('the notice is back', 20_000, () => hasNotice(stage, 'n2', 'n3'));
     },
     without: {
-      rule: 'a new session gives notice only by a look of its own',
+      rule: 'a new session gives notice only after a poll of its own',
       replacements: one('core/links/links.js', 'link.trace = null;', ''),
       shows: /the notice is back/,
     },
   },
   {
-    name: 'I21 a notice is given in another database than the master renews its vote in',
+    name: 'I21 a notice is given in another database than the one in which the master renews its vote',
     why: 'PostgreSQL keeps the same key apart in each database',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {

@@ -1,18 +1,21 @@
-/** Sync off: the master's server is stopped, and its worker neither resigns nor falls silent (I21, I25). No guard is left that would mark it. */
+/**
+ * Sync off: the master's server is stopped, and its worker neither resigns nor falls silent. No guard is left
+ * to fence the server (I21, I25).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import { mustServe, waitsToPromote } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
 const without = {
-  rule: 'a stopped server that was last seen writable, or asked to be, is marked after T',
+  rule: 'a stopped server that was last seen writable, or was asked to promote, is fenced after T',
   replacements: one('core/own-server/own-server.js', ' || mayHaveLed(k)', ''),
   shows: /^L1: /,
 };
 
 export const stoppedMasters: readonly Scenario[] = [
   {
-    name: 'I21 people stop the server of the master right after the first look of its new worker',
+    name: "I21 an operator stops the master's server right after the first poll of its new worker",
     why: 'that worker knows the cluster and has seen a writable server, and has not begun to claim',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -35,8 +38,8 @@ export const stoppedMasters: readonly Scenario[] = [
     without,
   },
   {
-    name: 'I21 the master of before is asked to promote, its worker is started anew, and people stop that server',
-    why: 'the last look shows the request for good',
+    name: 'I21 the former master is asked to promote, its worker restarts, and an operator stops the server',
+    why: 'the last poll keeps showing the promotion request',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const n1 = stage.host('n1');
@@ -50,7 +53,8 @@ export const stoppedMasters: readonly Scenario[] = [
       stage.run(200);
       n1.startWorker();
       stage.run(300);
-      // As a server that people had made a standby: one that is marked as fenced would be started again.
+      // Like a standby that an operator has set up. The worker would restart a server that is marked as
+      // fenced.
       n1.server.alterSystem({ fenced: false });
       n1.server.stop(() => undefined);
       stage.until('it is down', () => n1.server.life === 'down');

@@ -1,4 +1,7 @@
-/** Promotions that nobody but the promoted server knows of: their old master did not notice, or they never got their row. */
+/**
+ * Promotions that only the promoted server knows of: the old master did not notice them, or they were never
+ * recorded (I1, I17, I26).
+ */
 import { rowBelowBallot } from '../../mutations/mutation.js';
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -6,12 +9,14 @@ import { restartWorker, seemsDead } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
 const noGap = (shows: RegExp): Without => ({
-  rule: 'a ballot above the own epoch on a vote that was had again is answered by a new claim',
+  rule: 'a master claims again when a regained vote shows a ballot above its epoch',
   replacements: one('core/roles/master.js', 'if (fought !== undefined && leftOver === false)', 'if (false)'),
   shows,
 });
 
-/** n1 seems dead, n2 is promoted by those voters, and is cut off from them and n1 as soon as it has its row. */
+/**
+ * n1 seems dead, and these voters elect n2. n2 is cut off from them and from n1 as soon as it is promoted.
+ */
 function promotedAlone(stage: Stage, voters: readonly string[]): void {
   stage.at('n2', 'promoted', () => {
     for (const voter of voters) stage.endSessionOn(voter, 'n2');
@@ -21,7 +26,7 @@ function promotedAlone(stage: Stage, voters: readonly string[]): void {
   stage.untilDecision('n2', 'promoted', 5000);
 }
 
-/** n1 is lost, and two elections get no further than fencing_command. Returns who stood last. */
+/** n1 is lost, and two elections fail at fencing_command. Returns the last candidate. */
 function electionsFail(stage: Stage): string {
   stage.run(1000);
   for (const host of stage.cluster.hosts) host.hookWorks = false;
@@ -31,7 +36,7 @@ function electionsFail(stage: Stage): string {
   return failures().at(-1)?.host ?? '';
 }
 
-/** One after the other, each well within the lease that the rest still give. */
+/** Heals the links one by one, each well within the lease that the other votes still give. */
 function healOneByOne(stage: Stage, name: string, others: readonly string[]): void {
   stage.run(5);
   for (const other of others) {
@@ -42,8 +47,8 @@ function healOneByOne(stage: Stage, name: string, others: readonly string[]): vo
 
 export const unnoticedPromotions: readonly Scenario[] = [
   {
-    name: 'I1 a standby is promoted and cut off with its row, and the master has its votes again before its lease is over',
-    why: 'it would go on in the old epoch, and what it acknowledges would be older than a row that nobody else has',
+    name: 'I1 a standby is promoted and cut off with its new epoch, and the master regains its votes before its lease ends',
+    why: 'the master would go on in the old epoch, and its commits would seem older than a cluster state that no other node has',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const witness = stage.cluster.witnesses[0]?.name ?? '';
@@ -60,8 +65,8 @@ export const unnoticedPromotions: readonly Scenario[] = [
     without: noGap(/S[23]/),
   },
   {
-    name: 'I17 the same with five nodes, and the promoted one never wrote its row',
-    why: 'the next election would fight for the same epoch, and two promotions of one timeline could not be told apart',
+    name: 'I17 one of five nodes is promoted and lost before it records its epoch, and the master regains its votes in time',
+    why: 'the next election would use the same epoch, so two promotions with one timeline number could not be told apart',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
@@ -76,7 +81,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
       stage.until('n2 is promoted', () => stage.server('n2').writable, 2000);
       stage.powerOff('n2');
       healOneByOne(stage, 'n1', others);
-      // Until R is without n2.
+      // Wait until n2 has left R.
       stage.run(60_000);
       stage.writeThrough('n1');
       stage.powerOff('n1');
@@ -90,8 +95,8 @@ export const unnoticedPromotions: readonly Scenario[] = [
     without: noGap(/S[235]/),
   },
   {
-    name: 'I26 a node comes back with the ballot of an election that came to nothing, and the other one is restarted',
-    why: 'the master has had a majority all the while, so nobody else can have been elected',
+    name: 'I26 a node comes back with the ballot of a failed election, and the other standby goes down',
+    why: 'the master has had a majority all the time, so nobody else can have been elected',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { fencingCommand: true } },
     play(stage) {
       const candidate = electionsFail(stage);
@@ -109,14 +114,14 @@ export const unnoticedPromotions: readonly Scenario[] = [
       stage.expectNotDecided('server-retired', 'n1');
     },
     without: {
-      rule: 'a ballot that no majority has says nothing',
+      rule: 'a ballot that is on no majority proves nothing',
       replacements: one('core/lease/outvoted.js', 'if (without.length >= neededVotes(k))', 'if (false)'),
       shows: /n1 decided server-retired/,
     },
   },
   {
-    name: 'I1 a standby of five is promoted and cut off with its row, and the master has two votes again at once',
-    why: 'whoever is pointed back before all have answered shows no ballot any more, and would speak for the old epoch',
+    name: 'I1 one of five nodes is promoted and cut off with its new epoch, and the master regains two votes at once',
+    why: 'a node that is pointed back before all have answered shows no ballot any more, and would support the old epoch',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.cut('n2', 'n5');
@@ -132,7 +137,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
       stage.run(60_000);
     },
     without: {
-      rule: 'in doubt nobody who shows such a ballot is pointed anywhere',
+      rule: 'while in doubt, the master re-points no node that shows such a ballot',
       replacements: one(
         'core/roles/master.js',
         'leftOver === null && link.obs !== null && isOutvoted(k, link.obs)',
@@ -142,8 +147,8 @@ export const unnoticedPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I1 the same with a witness, and the wish is changed in the moment of doubt',
-    why: 'the witness would keep a row of the old epoch, and the promoted one is back with a newer one that lacks it',
+    name: "I1 a standby is promoted with the witness's vote and cut off, and the standby names change while the master is in doubt",
+    why: 'the witness would store a change of the old epoch, and the promoted node comes back with a newer epoch that lacks it',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const witness = stage.cluster.witnesses[0]?.name ?? '';
@@ -159,7 +164,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
       stage.run(60_000);
     },
     without: {
-      rule: 'in doubt the master changes nothing',
+      rule: 'a master in doubt about a ballot changes nothing',
       replacements: [
         ...one('core/roles/master.js', 'm.lapsedAt !== null || leftOver === null', 'm.lapsedAt !== null'),
         ...rowBelowBallot,
@@ -168,8 +173,8 @@ export const unnoticedPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I26 the witness has the ballot of an election that came to nothing, the standby is down, and the worker of the master is started again',
-    why: 'it would pass for one of a rival until the next epoch, and each missing vote would cost the master',
+    name: "I26 the witness has the ballot of a failed election, the standby is down, and the master's worker restarts",
+    why: "the ballot would pass for a rival's until the next epoch, and any missing vote would cost the master its role",
     setting: { nodes: 2, witnesses: 1, names: '', settings: { fencingCommand: true } },
     play(stage) {
       const witness = stage.cluster.witnesses[0]?.name ?? '';

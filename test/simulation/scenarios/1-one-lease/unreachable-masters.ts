@@ -1,4 +1,7 @@
-/** Sync off: what is believed of a lease, a hold or a promotion does not show where it is looked for (I4, I21, I22). */
+/**
+ * Sync off: the evidence of a lease, a commit hold or a promotion does not show where a worker polls for it
+ * (I4, I21, I22).
+ */
 import { cutMark } from '../../../../src/core/formats/worker-names.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -15,7 +18,10 @@ import { keepsLeftSessions } from './abandoned-sessions.js';
 const standbys = ['n2', 'n3'];
 const all = ['n1', ...standbys];
 
-/** A firewall lets nobody in on n1. Its own clients write, and its worker gets out. Returns what ends that. */
+/**
+ * A firewall blocks connections to n1. Its local clients write, and its worker connects out. The returned
+ * function ends that.
+ */
 function closesItsPort(stage: Stage): () => void {
   acceptsNoSessions(stage, 'n1');
   const takesStandbys = takesNoStandby(stage.server('n1'));
@@ -26,7 +32,10 @@ function closesItsPort(stage: Stage): () => void {
   };
 }
 
-/** The others ask for the votes again and again, and get them when the worker of n1 dies. Its guard waits for the end of the lease. */
+/**
+ * The others keep asking for the votes, and get them when the worker of n1 dies. Its guard waits for the end
+ * of the lease.
+ */
 function diesBehindClosedPort(stage: Stage): void {
   const opens = closesItsPort(stage);
   stage.run(25_000);
@@ -35,21 +44,24 @@ function diesBehindClosedPort(stage: Stage): void {
   opens();
 }
 
-/** The others see that its worker is at work. */
+/** Expects that the others see the worker of n1 at work, and give no notice. */
 function getsNoNotice(stage: Stage): void {
   stage.forgetDecisions();
   stage.run(20_000);
   stage.expectNotDecided('under-notice');
 }
 
-/** As application_name shows a worker whose node has a long name (observation.ts). */
+/** Shows the worker in application_name as if its node had a long name (observation.ts). */
 function hasLongName(stage: Stage, name: string): void {
   for (const voter of standbys)
     for (const session of stage.server(voter).sessions)
       if (session.owner === name) session.shownAs = `${name}${cutMark}`;
 }
 
-/** The backends of that worker get no processor there between giving up their locks and leaving pg_stat_activity. */
+/**
+ * The worker's backends on `voter` get no CPU time between releasing their locks and leaving
+ * pg_stat_activity.
+ */
 function endsSlowly(stage: Stage, voter: string, worker: string): void {
   const server = stage.server(voter);
   const forgetSession = server.forgetSession.bind(server);
@@ -62,14 +74,14 @@ function endsSlowly(stage: Stage, voter: string, worker: string): void {
 
 export const unreachableMasters: readonly Scenario[] = [
   {
-    name: 'I21 nobody gets in on the master, and its worker dies',
-    why: 'only its sessions on the voters tell that it had the lease until now',
+    name: 'I21 the master is unreachable for other nodes, and its worker dies',
+    why: 'only its sessions on the voters show that it had the lease until now',
     setting: { nodes: 3, names: '' },
     play: diesBehindClosedPort,
   },
   {
-    name: 'I21 the same, and the voters have track_activities = off',
-    why: 'no session tells when it was last used',
+    name: 'I21 the worker of an unreachable master dies, and the voters have track_activities = off',
+    why: 'no session shows when it was last used',
     setting: { nodes: 3, names: '' },
     play(stage) {
       for (const name of all) stage.server(name).tracksActivity = false;
@@ -77,8 +89,8 @@ export const unreachableMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the same, and the name of the master has no room in application_name',
-    why: 'its sessions show under another one',
+    name: 'I21 the worker of an unreachable master dies, and its node name does not fit into application_name',
+    why: 'its sessions show under a truncated name',
     setting: { nodes: 3, names: '' },
     play(stage) {
       hasLongName(stage, 'n1');
@@ -86,14 +98,14 @@ export const unreachableMasters: readonly Scenario[] = [
       diesBehindClosedPort(stage);
     },
     without: {
-      rule: 'a name that was cut may be that of any node which begins so',
+      rule: 'a truncated name may belong to any node whose name begins that way',
       replacements: one('core/links/signs-of-life.js', 'mayBeOf(name, worker)', 'name === worker'),
       shows: /under-notice/,
     },
   },
   {
-    name: 'I21 the same, and a session that its worker has left behind comes first on the voters',
-    why: 'that one is silent',
+    name: 'I21 the worker of an unreachable master dies, and the voters list one of its abandoned sessions first',
+    why: 'the abandoned session is silent',
     setting: { nodes: 3, names: '' },
     play(stage) {
       for (const voter of standbys) leaveSession(stage, voter, 'n1');
@@ -109,13 +121,13 @@ export const unreachableMasters: readonly Scenario[] = [
         'Math.min(leastMs, silentMs)',
         'Number.isFinite(leastMs) ? leastMs : silentMs',
       ),
-      // Its worker ends such a session when it takes the vote, which it need not get on every voter.
+      // The worker ends such a session when it takes the vote, but it need not get the vote of every voter.
       inModel: keepsLeftSessions,
       shows: /under-notice/,
     },
   },
   {
-    name: 'I21 the same while a candidate tries for the votes, and the backends of that worker are slow to end',
+    name: 'I21 the worker of an unreachable master dies while a candidate asks for votes, and its backends are slow to exit',
     why: 'for a moment they show as old sessions without the lock, which were used just now',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
@@ -134,8 +146,8 @@ export const unreachableMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I4 sync is switched on while nobody gets in on the master, and its checkpointer is busy',
-    why: 'names that show keep no commit waiting yet',
+    name: 'I4 sync is switched on while the master is unreachable and its checkpointer is busy',
+    why: 'the standby names show, but do not block commits yet',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const n1 = stage.server('n1');
@@ -156,8 +168,8 @@ export const unreachableMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I4 the same, and its worker is started again and claims without one vote',
-    why: 'a hold that shows keeps no commit waiting yet',
+    name: 'I4 an unreachable master with a busy checkpointer switches sync on, and its restarted worker claims without one vote',
+    why: 'the commit hold shows, but does not block commits yet',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const n1 = stage.server('n1');
@@ -168,7 +180,7 @@ export const unreachableMasters: readonly Scenario[] = [
       n1.checkpointerBusyUntil = stage.now + 30_000;
       n1.alterSystem({ userNames: 'ANY 1 (n2, n3)' });
       n1.reload();
-      stage.until('n1 has the row', () => stage.row('n1').syncWished > 0);
+      stage.until('n1 has the cluster state', () => stage.row('n1').syncWished > 0);
       stage.at('n1', 'nodes-frozen', () => stage.cluster.world.after(100, () => stage.isolate('n1')));
       restartWorker(stage);
       writesOn(stage, all, 40_000);
@@ -181,8 +193,8 @@ export const unreachableMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a standby whose files have a mistake is asked to promote, and its worker dies',
-    why: 'nothing tells on that server that it was asked',
+    name: 'I21 a standby whose files have an error is asked to promote, and its worker dies',
+    why: 'nothing on that server shows the request',
     setting: { nodes: 5, names: '' },
     play(stage) {
       const n2 = stage.host('n2');
@@ -200,7 +212,7 @@ export const unreachableMasters: readonly Scenario[] = [
       if (n2.server.life === 'up') n2.server.reload();
     },
     without: {
-      rule: 'no server is promoted whose files have a mistake',
+      rule: 'no server is promoted whose files have an error',
       replacements: one('core/election/promotion.js', 'if (!answer.readable &&', 'if (false &&'),
       shows: /^S[13]: /,
     },

@@ -1,4 +1,4 @@
-/** With sync off a master that was not seen for long may have been at work all the same: who cannot look sees nothing (I21). */
+/** Sync off: a master that a candidate has not seen for long may still have renewed its lease (I21). */
 
 import { one, type Scenario } from '../scenario.js';
 import { acceptsNoSessions, expectDead, resetVotes, seemsDead } from '../steps/cluster.js';
@@ -13,8 +13,8 @@ import { stopsStreaming } from '../steps/streams.js';
 
 export const unseenRenewals: readonly Scenario[] = [
   {
-    name: 'I21 a standby that was cut off from all is back just after the master was cut off from the other',
-    why: 'it has not seen the master for long, and that one had the vote of the other until now',
+    name: 'I21 an isolated standby comes back just after the master was cut off from the other standby',
+    why: 'it has not seen the master for long, but the master held the other vote until now',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -30,8 +30,8 @@ export const unseenRenewals: readonly Scenario[] = [
     without: silenceProves,
   },
   {
-    name: 'I21 a standby that was started while it was cut off is back just after who was elected is cut off',
-    why: 'it never saw the worker of that one on any voter, and that one had the votes until now',
+    name: 'I21 a standby whose worker started while it was cut off comes back just after the elected node is cut off',
+    why: "it never saw the elected node's worker on any voter, but that worker held the votes until now",
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const others = ['n4', 'n5'];
@@ -54,8 +54,8 @@ export const unseenRenewals: readonly Scenario[] = [
     without: rivalsUnawaited,
   },
   {
-    name: 'I21 a standby suspects a master that it cannot reach, and who is elected meanwhile is cut off',
-    why: 'it has looked at that one since, and saw a standby; the silence was of the master before',
+    name: 'I21 a standby suspects a master that it cannot reach, and the node that is elected meanwhile is cut off',
+    why: 'its last poll of that node showed a standby, and the silence was that of the previous master',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       stopsStreaming(stage, 'n3');
@@ -69,14 +69,14 @@ export const unseenRenewals: readonly Scenario[] = [
       stage.untilMaster('n3', 8000);
     },
     without: {
-      rule: 'a suspicion ends with the epoch of the master that it is of',
+      rule: 'a suspicion ends with the epoch of the suspected master',
       replacements: one('core/detection/suspicion.js', 'if (role.suspicion?.epoch !== epoch)', 'if (false)'),
       shows: /one of n3 becomes master/,
     },
   },
   {
-    name: 'I21 T is one keepalive_time, and the votes of the master are reset between two looks at the voters',
-    why: 'its worker said something after the look before, and nobody has seen that',
+    name: "I21 T is one keepalive_time, and the master's votes are reset between two polls of the voters",
+    why: 'the master renewed after the previous poll, and no node has seen that',
     setting: {
       nodes: 3,
       names: '',
@@ -93,7 +93,7 @@ export const unseenRenewals: readonly Scenario[] = [
     },
     without: {
       ...silenceProves,
-      // Looks at that pace would do.
+      // The faster polls alone would be enough.
       replacements: [
         ...silenceProves.replacements,
         ...one('core/links/links.js', 'Math.min(leaseTtlMs * 0.4, ', 'Math.max(0 * leaseTtlMs, '),
@@ -101,8 +101,8 @@ export const unseenRenewals: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the replay of the only candidate takes longer than a round of its election',
-    why: 'nobody but this worker could say anything on the voters whose votes it held all the while',
+    name: 'I21 replay on the only candidate takes longer than a round of its election',
+    why: 'no other worker could renew on the voters whose votes it held all the time',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       const server = stage.server('n2');
@@ -115,8 +115,8 @@ export const unseenRenewals: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 the worker of a silent master says something late, and its vote is reset before the next look',
-    why: 'the look before was older than that, and the session may pass for one that ended by its silence',
+    name: 'I21 the worker of a silent master renews late, and its vote is reset before the next poll',
+    why: 'the previous poll came before the renewal, so the session may seem to have timed out',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.cut('n1', 'n2');
@@ -137,8 +137,8 @@ export const unseenRenewals: readonly Scenario[] = [
     without: noticeUnheeded,
   },
   {
-    name: 'I21 a master falls silent for good, and its sessions end by their silence',
-    why: 'the notices to it have run out by the time that T has',
+    name: 'I21 a master falls silent for good, and its sessions time out',
+    why: 'the notices must have expired by the time T is over',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       stage.run(3000);
@@ -152,8 +152,8 @@ export const unseenRenewals: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 who was elected cannot be reached from here, and seems dead to all others as soon as they have its row',
-    why: 'its worker was seen on the voters while another one was master: by the new row nobody would have seen this master for T',
+    name: 'I21 an elected node is unreachable for one standby, and seems dead to all others as soon as they have its epoch',
+    why: 'its worker was seen on the voters only under the previous master, so the new master would seem to have been silent for T',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       stage.writeAll();
@@ -176,8 +176,8 @@ export const unseenRenewals: readonly Scenario[] = [
     without: { ...silenceProves, replacements: noWait },
   },
   {
-    name: 'I21 an epoch that was fought for in vain is fought for again, by another one that seems dead then',
-    why: 'its ballot would pass for the own one of long ago, and nobody wait for its lease',
+    name: 'I21 a second candidate stands for the epoch of a failed election, and then seems dead',
+    why: 'the first candidate would take that ballot for its own old one, and not wait for the lease',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'], settings: { fencingCommand: true } },
     play(stage) {
       const commandWorks = (works: boolean) => {
@@ -206,10 +206,10 @@ export const unseenRenewals: readonly Scenario[] = [
       stage.run(45_000);
     },
     without: {
-      rule: 'a ballot that is gone from a voter is nobody’s own any more',
+      rule: 'a ballot that has disappeared from a voter is no candidate’s own any more',
       replacements: [
         ...one('core/links/links.js', 'observation.ballot !== link.foughtFor', 'false'),
-        // Its voters are down for a while, which would hide the mistake.
+        // The voters are down for a while, which would hide the mistake.
         ...one('core/links/links.js', '|| isAfterGap', ''),
       ],
       shows: /^S[13]: /,

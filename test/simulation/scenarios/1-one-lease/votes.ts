@@ -1,4 +1,7 @@
-/** Votes and the lease: when a vote may be given (A10), when it is given back (B3, B6), who may still believe in one (A11, A12). */
+/**
+ * Votes and the lease: when a vote may be given (A10), when it is released (B3, B6), and which worker may
+ * still believe in one (A11, A12).
+ */
 
 import { restartAfterBackendCrash } from '../../model/shutdown.js';
 import { one, type Scenario } from '../scenario.js';
@@ -9,14 +12,14 @@ import { stopsStreaming } from '../steps/streams.js';
 
 export const votes: readonly Scenario[] = [
   {
-    name: 'B6 the candidate loses its own session after pg_promote was sent',
-    why: 'its server may be writable at any moment: there is no way back but fencing, and nobody else may be elected before',
+    name: 'B6 the candidate loses its local session after pg_promote was sent',
+    why: 'its server may become writable at any moment, so it must be fenced before another node is elected',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.writeAll();
       stage.powerOff('n1');
       stage.server('n2').diesAfterMs = 2000;
-      // Its session ends before the epoch is written, and what its worker sends then is through when it is cut off.
+      // The session ends before the epoch is written. What the worker sends next arrives before the cut.
       stage.at('n2', 'promoted', () => {
         stage.endSessionOn('n2', 'n2');
         stage.cluster.world.after(5, () => stage.isolate('n2'));
@@ -36,20 +39,20 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'B3 the votes are given back only when every process of it is dead',
+    name: 'B3 the votes of a hung server are released only when all its processes are dead',
     why: 'a hanging server may go on at any moment',
     setting: { nodes: 3, names: '' },
     play(stage) {
       withoutGuard(stage.host('n1'));
       stage.writeAll();
       stage.server('n1').freeze();
-      // Ending it takes long.
+      // Stopping the server takes long.
       stage.at('n1', 'server-frozen', () => stage.host('n1').stallWorker());
       stage.untilDecided('n1', 'server-frozen');
       for (const name of ['n2', 'n3'])
         stage.at(name, 'votes-held', () => stage.expect('n1 is dead', !stage.server('n1').writable));
       stage.run(3000);
-      // It wakes up where nobody can tell it anything.
+      // The server wakes up cut off from the other nodes.
       stage.cut('n1', ['n2', 'n3']);
       stage.server('n1').thaw();
       stage.run(500);
@@ -71,7 +74,8 @@ export const votes: readonly Scenario[] = [
     why: 'the holder believes in the vote until lease_ttl after its last renewal',
     setting: { nodes: 3, names: '' },
     play(stage) {
-      // n2 has long lost n1, and n3 does not see it either: n1 is full, and nothing streams. Its worker still renews on n3.
+      // n2 lost n1 long ago. n3 does not see it either, because n1 is full and nothing streams. The worker of
+      // n1 still renews on n3.
       stopsStreaming(stage, 'n3');
       stage.cut('n1', 'n2');
       stage.server('n1').connectionsFull = true;
@@ -96,8 +100,8 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'A10 a node restarts, and its own worker stands',
-    why: 'another held its vote, and that was no secret to anybody but the session that ended',
+    name: 'A10 a node restarts, and its own worker stands for election',
+    why: 'another worker held its vote, and only the session that ended knew that',
     setting: { nodes: 3, names: '', neverMaster: ['n2'] },
     play(stage) {
       stopsStreaming(stage, 'n3');
@@ -113,8 +117,8 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'A11 the worker of the master is killed, then a partition',
-    why: 'its votes are free at once, and nobody beside the server ends it',
+    name: "A11 the master's worker is killed, and a partition follows",
+    why: 'its votes are free at once, and nothing on that host stops the server',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       killWorkerAndGuard(stage.host('n1'));
@@ -126,7 +130,7 @@ export const votes: readonly Scenario[] = [
       stage.heal(['n1', 'n3'], ['n2', 'n4', 'n5']);
     },
     without: {
-      rule: '|R| - k + 1 members of R must be frozen',
+      rule: '|R| - k + 1 members of R must be re-pointed',
       replacements: one(
         'core/history/ranking.js',
         'registry.syncMembers.length - registry.syncNeeded + 1',
@@ -136,7 +140,7 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'A11 the same with sync off, and its guard is there',
+    name: "A11 the same with sync off: the master's worker is killed and the master is cut off, but its guard runs",
     why: 'only the end of the server keeps it from acknowledging beside the next master',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -159,13 +163,13 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'A12 the voters end the sessions of a master before lease_ttl, and it is not told',
+    name: "A12 the voters end a master's sessions before lease_ttl, and the master does not notice",
     why: 'a short tcp_user_timeout frees the votes while their holder counts them from the last answer',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
       stage.run(5000);
-      // What n1 sends is lost; who asks n1 is refused at once, by a firewall: the evidence of a crash.
+      // Packets from n1 are lost, and a firewall refuses connections to n1. That is the evidence of a crash.
       seemsDead(stage, 'n1', ['n2', 'n3']);
       expectDead(stage, 'n1', 'promoting');
       stage.untilAnyMaster(['n2', 'n3']);
@@ -179,7 +183,7 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'A12 the same, and whoever stands has not reached the master itself for long',
+    name: "A12 a master's sessions are ended early, and the candidate has not reached that master for long",
     why: 'the others streamed from it until now, and it had renewed its votes on them',
     setting: { nodes: 5, names: '' },
     play(stage) {
@@ -199,14 +203,14 @@ export const votes: readonly Scenario[] = [
           'k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));',
           '',
         ),
-        // The trace of its votes would do, and so would a notice.
+        // The trace of its votes alone would make the candidate wait, and so would a notice.
         ...sightsAlone,
       ],
       shows: /^S1: |n1 is dead/,
     },
   },
   {
-    name: 'A11 the server of the master hangs with sync off, and then its worker is killed',
+    name: "A11 sync off: the master's server hangs, and its worker is then killed",
     why: 'the lease was renewed meanwhile, and others count T from when they last saw the server',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -219,22 +223,22 @@ export const votes: readonly Scenario[] = [
       stage.untilAnyMaster(['n2', 'n3']);
     },
     without: {
-      rule: 'the end that the guard was told lies before T after the last answer of the server, too',
+      rule: "the guard's deadline is also less than T after the server's last answer",
       replacements: [
         ...one(
           'core/guard-deadline.js',
           'const silentUntil = ownLink(k).lastAlive + silenceBoundMs(k);',
           'const silentUntil = Infinity;',
         ),
-        // Without the trace of its votes nobody would wait either.
+        // The trace of its votes must go too, or the candidates would still wait.
         ...sightsAlone,
       ],
       shows: /^S1: |n1 is dead/,
     },
   },
   {
-    name: 'A12 the same with an old session of its worker left on every voter',
-    why: 'it was given up behind a cut long ago: that it has no lock says nothing',
+    name: "A12 a master's sessions are ended early, and an abandoned session of its worker remains on every voter",
+    why: 'that session was abandoned behind a cut long ago, so its lack of a lock proves nothing',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const voters = ['n2', 'n3'];
@@ -254,8 +258,8 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: 'A12 the votes of a candidate are reset when it promotes, and the former master is back',
-    why: 'with sync off it acknowledges at once, and nobody has its row: only its ballot tells of it',
+    name: "A12 a candidate's votes are reset as it is promoted, and the former master comes back",
+    why: 'with sync off the candidate acknowledges at once, and only its ballot shows its election',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -271,7 +275,7 @@ export const votes: readonly Scenario[] = [
       stage.expectDecided('election-rivals');
     },
     without: {
-      rule: 'with sync off the lease of whoever fought for an epoch is waited for',
+      rule: 'with sync off, the lease of every node that stood for an epoch is waited for',
       replacements: one('core/election/freeze.js', 'e.epoch === 0 && awaitRivals(k, turn, e)', 'false'),
       shows: /^S[13]: |n2 is dead/,
     },

@@ -1,4 +1,4 @@
-/** A handover that is called off after somebody else was promoted (I8, I28). */
+/** A handover is cancelled after another node was promoted (I8, I28). */
 import { targetOf } from '../../model/configuration.js';
 import { withOpenRequest } from '../../model/planned-work.js';
 import { mistakenly } from '../../mutations/mutation.js';
@@ -7,7 +7,7 @@ import type { Stage } from '../stage.js';
 import { insistOnSwitchover, seemsDead, writesOn } from '../steps/cluster.js';
 
 const three = ['n2', 'n3', 'n4'];
-/** T is so long that the restarted server of n1 is old enough to vote before its handover is called off. */
+/** T is long enough for the restarted server of n1 to vote before its handover is cancelled. */
 const setting = {
   nodes: 5,
   names: 'ANY 1 (n2, n3)',
@@ -15,7 +15,10 @@ const setting = {
   settings: { keepaliveCount: 12 },
 };
 
-/** Its stream breaks, and its wal_retrieve_retry_interval is long: it asks for no other one before it is pointed anew. */
+/**
+ * Breaks the stream of `name`. Its wal_retrieve_retry_interval is long, so it does not reconnect until it is
+ * re-pointed.
+ */
 export function losesStream(stage: Stage, name: string): void {
   const { recovery } = stage.server(name);
   const startupStep = recovery.startupStep.bind(recovery);
@@ -26,15 +29,18 @@ export function losesStream(stage: Stage, name: string): void {
   stage.resetStream(name);
 }
 
-/** The worker that starts as the master again what somebody else has started as a standby. */
+/** A faulty worker that restarts its server as master after something else has started it as a standby. */
 export const makesStandbyMaster = (shows: RegExp): Without => ({
-  rule: 'a server that was started since its stop for a handover is never started as the master it was',
+  rule: 'a server that was started since its stop for a handover never resumes as master',
   replacements: [],
   inModel: (cluster) => mistakenly(cluster, 'standby-made-master'),
   shows,
 });
 
-/** The worker of n1 has called its handover off, and ends the standby that it finds. False = that one is fenced, as it must be. */
+/**
+ * Waits until the worker of n1 cancels its handover and stops the standby that it finds. Returns false if the
+ * server is fenced, as it must be.
+ */
 export function isStartedAsMaster(stage: Stage): boolean {
   stage.untilDecided('n1', 'handover-broken-off');
   stage.until('it is ended', () => stage.server('n1').life !== 'up');
@@ -47,7 +53,7 @@ function catchesUpWithIt(stage: Stage, atStop: () => void): void {
     for (const name of three) losesStream(stage, name);
     atStop();
   });
-  // A supervisor.
+  // A supervisor restarts the server.
   stage.at('n1', 'handover-stopped', () => server.start());
   insistOnSwitchover(stage, 'n2');
   stage.untilDecided('n1', 'handover-stopped');
@@ -77,15 +83,15 @@ function catchesUpWithIt(stage: Stage, atStop: () => void): void {
 
 export const cancelledHandovers: readonly Scenario[] = [
   {
-    name: 'I8 a candidate catches up with a master that hands over, which is started as the master again',
-    why: 'it was frozen for a promotion, and lets commits of the epoch before go',
+    name: 'I8 a candidate catches up from a master in a handover, which is then restarted as master',
+    why: 'that server was re-pointed for a promotion, and would acknowledge commits of the previous epoch',
     setting,
     play: (stage) => catchesUpWithIt(stage, () => undefined),
     without: makesStandbyMaster(/S1|S2/),
   },
   {
-    name: 'I8 the same, and people have ended the request as the master stops',
-    why: 'its own row tells of no handover, and its worker calls one off all the same',
+    name: 'I8 an operator ends the switchover request as the master stops, and a candidate catches up from that master',
+    why: 'the local cluster state shows no handover, but the worker still cancels one',
     setting,
     play(stage) {
       catchesUpWithIt(stage, () => {

@@ -1,4 +1,7 @@
-/** Sync off: claims that give votes back, or go on without an end, while their server acknowledges (I4, I21). */
+/**
+ * Sync off: a claim releases its votes, or goes on without a deadline, while its server still acknowledges
+ * (I4, I21).
+ */
 
 import { withPause } from '../../model/planned-work.js';
 import { one, type Scenario } from '../scenario.js';
@@ -8,8 +11,8 @@ import { takesNoStandby } from '../steps/streams.js';
 
 export const claimsWithoutHold: readonly Scenario[] = [
   {
-    name: 'I4 the claim of a restarted worker begins anew, its own vote is not free yet, and its checkpointer is busy',
-    why: 'it gives the other votes back, and its hold is not in force',
+    name: 'I4 the claim of a restarted worker starts over while its local vote is still locked and its checkpointer is busy',
+    why: 'the claim releases the other votes, and its commit hold is not in force',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       const server = stage.server('n1');
@@ -17,7 +20,7 @@ export const claimsWithoutHold: readonly Scenario[] = [
       acceptsNoSessions(stage, 'n1');
       const takesStandbys = takesNoStandby(server);
       try {
-        // Without one vote it has to fight for an epoch, which no standby gets.
+        // Without one vote the claim needs a new epoch, which no standby receives.
         stage.cut('n1', 'n3');
         stage.endSessionOn('n3', 'n1');
         restartWorker(stage);
@@ -25,7 +28,7 @@ export const claimsWithoutHold: readonly Scenario[] = [
         stage.heal('n1', 'n3');
         server.checkpointerBusyUntil = stage.now + 40_000;
         writesOn(stage, ['n1'], 20_000);
-        // Its own session ends, and the backend is slow to give up its lock.
+        // The local session ends, and its backend is slow to release the lock.
         const [database, holder] = [...server.locks][0] ?? [];
         stage.endSessionOn('n1', 'n1');
         if (database !== undefined && holder !== undefined) server.locks.set(database, holder);
@@ -39,14 +42,14 @@ export const claimsWithoutHold: readonly Scenario[] = [
       }
     },
     without: {
-      rule: 'a worker does not resign while its claim has an end',
+      rule: 'a worker does not resign while its claim has a deadline',
       replacements: one('core/resignation.js', 'role.giveUpAt === null && isUnderHold(k, role)', 'true'),
       shows: /^S1: /,
     },
   },
   {
-    name: 'I4 a pause gets to nobody, worker and guard of that master are started anew, and its checkpointer is busy',
-    why: 'its claim goes on without an end and without a guard, under a hold that only shows',
+    name: "I4 a pause reaches no standby, and the master's worker and guard restart while its checkpointer is busy",
+    why: 'the claim would go on without a deadline or a guard, under a commit hold that shows but is not in force',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const n1 = stage.host('n1');
@@ -62,7 +65,7 @@ export const claimsWithoutHold: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2', 'n3'], 30_000);
     },
     without: {
-      rule: 'the claim of a paused master goes on without an end only under a hold that is proven',
+      rule: 'the claim of a paused master goes on without a deadline only under a proven commit hold',
       replacements: one('core/election/election.js', 'e.holdProven || !needsProof(k)', 'true'),
       shows: /^S[13]: /,
     },

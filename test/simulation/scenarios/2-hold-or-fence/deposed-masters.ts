@@ -1,4 +1,7 @@
-/** A master that others have replaced, or are about to, and what could let its commits go all the same (I6, I8, I13, I16, I19). */
+/**
+ * A master was replaced, or is about to be. Nothing may let it acknowledge its waiting commits (I6, I8, I13,
+ * I16, I19).
+ */
 
 import { holdNames } from '../../../../src/core/model/types.js';
 import { unconfirmed } from '../../mutations/mutation.js';
@@ -15,7 +18,7 @@ import {
   writesOn,
 } from '../steps/cluster.js';
 
-/** n1 is lost, and so is n2 with the row of its promotion, which nobody else has. */
+/** n1 is lost. n2 is promoted and lost too, and no other node has its new cluster state. */
 function promotedAndLost(stage: Stage): void {
   promotedAndCutOff(stage);
   stage.powerOff('n2');
@@ -23,8 +26,8 @@ function promotedAndLost(stage: Stage): void {
 
 export const deposedMasters: readonly Scenario[] = [
   {
-    name: 'I16 a candidate that has judged flushes a row with a larger R for the master of before',
-    why: 'its own stream goes on until it is promoted, and with it that row is on a majority',
+    name: 'I16 a candidate that has passed its check flushes a cluster state with a larger R for the old master',
+    why: 'the candidate streams until it is promoted, which puts that cluster state on a majority',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       stage.powerOff('n5');
@@ -34,7 +37,7 @@ export const deposedMasters: readonly Scenario[] = [
       stage.cut('n5', ['n2', 'n3', 'n4']);
       stage.setPaths(['n5'], ['n1'], 'reject');
       stage.bootServerFirst('n5');
-      // Both ask for their stream again soon; with the default of 5 s it is luck.
+      // Both reconnect quickly. With the default of 5 s the outcome would depend on luck.
       for (const name of ['n2', 'n5']) {
         const { recovery } = stage.server(name);
         recovery.configuration = { ...recovery.configuration, shortRetry: true };
@@ -51,14 +54,14 @@ export const deposedMasters: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n1'], 500);
     },
     without: {
-      rule: 'a majority of the votes has answered since the row was flushed',
+      rule: 'a majority of the votes has answered since the cluster state was flushed',
       replacements: unconfirmed,
       shows: /S1|S2/,
     },
   },
   {
-    name: 'I8 the master of before claims while its hold takes no effect, after a promotion that nobody followed',
-    why: 'what a standby confirms for it is of the old epoch, and the row of that promotion is newer',
+    name: 'I8 the old master claims while its commit hold has no effect, after a promotion that no node followed',
+    why: 'a standby would confirm commits of the old epoch, although the promoted node has a newer cluster state',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       promotedAndLost(stage);
@@ -73,14 +76,14 @@ export const deposedMasters: readonly Scenario[] = [
       stage.untilMaster('n2', 200_000);
     },
     without: {
-      rule: 'after an election of somebody else a claim points nobody before its hold shows',
+      rule: "after another node's election, a claim re-points nobody until its commit hold shows",
       replacements: one('core/election/stopping.js', 'if (wouldAcknowledge(k, e))', 'if (false)'),
       shows: /S2/,
     },
   },
   {
-    name: 'I8 a claim finds a hold that is in force and no longer in the files',
-    why: 'the worker before died between ALTER SYSTEM and the reload, and any reload brings the names back',
+    name: 'I8 a claim finds a commit hold that is in force but no longer in the files',
+    why: 'the previous worker died between ALTER SYSTEM and the reload, so any reload brings the standby names back',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       const server = stage.server('n1');
@@ -104,8 +107,8 @@ export const deposedMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I19 the master of before is up without its worker, and people remove its node',
-    why: 'its own files name no standbys: without the hold the commits that wait there succeed',
+    name: 'I19 the old master runs without its worker, and an operator removes its node',
+    why: 'its own files name no standbys, so the waiting commits would succeed without the commit hold',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       stage.powerOff('n1');
@@ -127,14 +130,14 @@ export const deposedMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I8 a candidate finds the master of before writable and ahead, after a promotion that nobody followed',
-    why: 'to stream the difference is to confirm the commits that wait there',
+    name: 'I8 a candidate finds the old master writable and ahead, after a promotion that no node followed',
+    why: 'streaming the difference would confirm the commits that wait there',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.at('n2', 'promoting', () => stage.stallStream('n3'));
       stage.powerOff('n1');
       stage.untilDecision('n2', 'promoted');
-      // The worker of n3 reads the new row on n2; its server gets nothing of it.
+      // The worker of n3 reads the new cluster state on n2, but its server does not receive it.
       stage.run(5000);
       stage.powerOff('n2');
       stage.resetStream('n3');
@@ -149,7 +152,7 @@ export const deposedMasters: readonly Scenario[] = [
       stage.untilMaster('n2', 200_000);
     },
     without: {
-      rule: 'nobody catches up with a master of before',
+      rule: 'no candidate catches up from an old master that is still writable',
       replacements: one(
         'core/election/freeze.js',
         '!link.obs.inRecovery && !hasUnrecordedPromotion(link.obs)',
@@ -159,8 +162,8 @@ export const deposedMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 a master that believes in its votes has one of them again, and then reads the row of its successor',
-    why: 'by that row the ballot there is none to wonder at, and the node would be pointed back',
+    name: 'I6 a deposed master regains one vote, and then reads the cluster state of its successor',
+    why: "that cluster state explains the node's ballot, so the node would be re-pointed to the old master",
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       stage.at('n2', 'promoting', () => {
@@ -178,7 +181,7 @@ export const deposedMasters: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 3000);
     },
     without: {
-      rule: 'who knows of a newer master tends nobody',
+      rule: 'a master that knows of a newer master re-points no standby',
       replacements: [
         ...one('core/roles/master.js', 'if (isOverruled(k, own.obs))', 'if (false)'),
         ...withoutHoldAgain,
@@ -187,15 +190,15 @@ export const deposedMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 a claim waits for its row to be established, and finds that of a newer epoch on the witness',
-    why: 'the witness would count for keeping the newest row, which is not the one of this claim',
+    name: 'I6 a claim waits for its cluster state to be established, and finds a newer epoch on the witness',
+    why: 'the witness would count because it keeps the newest cluster state, which is not the one of this claim',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
-      // The vote of n2 comes late and its stream hangs: after T the epoch is to begin degraded.
+      // The vote of n2 comes late and its stream hangs, so after T the epoch would begin degraded.
       stage.stallStream('n2');
       isFull(stage, 'n2', 1700);
       restartWorker(stage);
-      stage.until('n1 has written its row', () => stage.row('n1').epoch > 1);
+      stage.until('n1 has written its cluster state', () => stage.row('n1').epoch > 1);
       stage.write('n1');
       stage.run(14_600);
       seemsDead(stage, 'n1', ['n2']);
@@ -217,8 +220,8 @@ export const deposedMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I13 the only voter of a majority that has the newest row has followed a promotion under an old ballot',
-    why: 'its branch leads nowhere, and by the row of the others the master of two epochs ago counts for all of R',
+    name: 'I13 the only voter of a majority with the newest cluster state has followed a promotion under an old ballot',
+    why: "its timeline is a dead end, and by the others' cluster state the master of two epochs ago stands in for all of R",
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       stage.cut(['n1', 'n4'], ['n2', 'n3', 'n5']);
@@ -227,7 +230,7 @@ export const deposedMasters: readonly Scenario[] = [
       stage.run(5000);
       stage.writeThrough('n2');
       stage.run(1000);
-      // n2 is elected again, by n3 and n4. n5 has just started: it gives no vote, but it streams.
+      // n3 and n4 elect n2 again. n5 has just started, so it streams but gives no vote.
       stage.host('n4').killWorker();
       stage.powerOff('n2', 'n5');
       stage.heal('n4', ['n2', 'n3']);
@@ -244,7 +247,7 @@ export const deposedMasters: readonly Scenario[] = [
       writesOn(stage, ['n4', 'n1', 'n5'], 100_000, undefined, 500);
     },
     without: {
-      rule: 'who is passed by with a newer row is not of the majority',
+      rule: 'a bypassed voter with a newer cluster state does not count towards the majority',
       replacements: one('core/election/freeze.js', 'hidesNewerRow(k, link.obs)', 'false'),
       shows: /S2|S3/,
     },

@@ -1,11 +1,14 @@
-/** A master whose handover is called off when its server has become a standby of the next master (I13, I18). */
+/** A master's handover is cancelled after its server has become a standby of the next master (I13, I18). */
 
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { insistOnSwitchover, writesOn } from '../steps/cluster.js';
 import { isStartedAsMaster, losesStream, makesStandbyMaster } from './cancelled-handovers.js';
 
-/** A firewall has forgotten them: the voter's side is reset, the worker hears nothing. New connections work. */
+/**
+ * A firewall has forgotten these sessions: the voter's side is reset, and the worker notices nothing. New
+ * connections work.
+ */
 function sessionsVanish(stage: Stage, worker: string, voters: readonly string[]): void {
   for (const voter of voters) {
     for (const { connection, owner } of stage.server(voter).sessions)
@@ -14,7 +17,10 @@ function sessionsVanish(stage: Stage, worker: string, voters: readonly string[])
   }
 }
 
-/** As PostgreSQL does, and the model does not by itself: without standby.signal it goes on in the timeline that it was following. */
+/**
+ * Without standby.signal, PostgreSQL continues on the timeline that it was following. The model does not do
+ * that by itself.
+ */
 function branchesWhenStartedAsMaster(stage: Stage, name: string): void {
   const server = stage.server(name);
   const start = server.start.bind(server);
@@ -31,7 +37,7 @@ function followsAndIsRestarted(stage: Stage): boolean {
   const server = stage.server('n1');
   branchesWhenStartedAsMaster(stage, 'n1');
   stage.at('n1', 'handing-over', () => losesStream(stage, 'n2'));
-  // A supervisor.
+  // A supervisor restarts the server.
   stage.at('n1', 'handover-stopped', () => server.start());
   insistOnSwitchover(stage, 'n2');
   stage.untilDecided('n1', 'handover-stopped');
@@ -43,8 +49,8 @@ function followsAndIsRestarted(stage: Stage): boolean {
 
 export const handoverAfterFailover: readonly Scenario[] = [
   {
-    name: 'I18 a handover is called off when a supervisor has started the server, and it follows the next master',
-    why: 'started as master it writes WAL of its own on the timeline of that one, and passes for the longest log',
+    name: 'I18 a handover is cancelled after a supervisor has started the server and it follows the next master',
+    why: "restarted as master, it would write its own WAL on the successor's timeline and pass for the longest log",
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', neverMaster: ['n5'], settings: { keepaliveCount: 12 } },
     play(stage) {
       const server = stage.server('n1');

@@ -1,4 +1,7 @@
-/** Switchovers that somebody disturbs between the stop of the master and the votes of its target (I28). */
+/**
+ * A switchover or the end of a pause is interrupted, for example between the stop of the master and the
+ * target's election (I28, I29).
+ */
 import { openRequest, pauseOf } from '../../../../src/core/model/plan.js';
 import type { Registry } from '../../../../src/core/model/types.js';
 import { withPriority } from '../../model/planned-work.js';
@@ -17,7 +20,7 @@ function workerDiesBeforeCut(stage: Stage): void {
 }
 
 const pauseIsBelieved: Without = {
-  rule: 'when a row goes out by which others may stand no pause counts until a later look',
+  rule: 'after a worker sends a cluster state that allows elections, no pause counts until a later poll',
   replacements: [
     ...one('core/lease/pause.js', 'k.pausedAt = inDoubt(k, k.registry.epoch)', ''),
     ...anyPause.replacements,
@@ -27,8 +30,8 @@ const pauseIsBelieved: Without = {
 
 export const interruptedSwitchovers: readonly Scenario[] = [
   {
-    name: 'I28 a supervisor starts the master again while its target is asked',
-    why: 'it would take writes under the old lease which the target is then said to have',
+    name: 'I28 a supervisor starts the old master again while the handover waits for its target',
+    why: 'the server would accept writes under the lease that is being passed to the target',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -47,8 +50,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I28 the same, and the target never answers',
-    why: 'others have taken that server for a standby that stays one',
+    name: 'I28 a supervisor restarts the old master during a handover, and the target never answers',
+    why: 'other nodes have seen that server as a standby, and assume that it stays one',
     setting: { nodes: 5, names: '' },
     play(stage) {
       const commit = stage.writeThrough('n1');
@@ -65,8 +68,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     without: makesStandbyMaster(/it is fenced/),
   },
   {
-    name: 'I28 a handover that is broken off leaves the master writable',
-    why: 'the stop leaves a sign in the files that only a standby may start there',
+    name: 'I28 a cancelled handover leaves the master writable',
+    why: 'the stop leaves a marker in the files that lets the server start only as a standby',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const { epoch } = stage.row('n1');
@@ -79,8 +82,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a switchover asked for between two WAL receivers of its target',
-    why: 'a standby that begins to use its slot ends its receiver and starts the next one seconds later: nothing is wrong with it',
+    name: 'I25 a switchover is requested while its target is between two WAL receivers',
+    why: 'a healthy standby that begins to use its slot ends its receiver, and starts the next one seconds later',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.resetStream('n2');
@@ -101,21 +104,22 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I29 a paused cluster, and the master is cut off when its target has the row that hands the place over',
-    why: 'by that row the target may be promoted, and because of the pause the master would go on without its lease',
+    name: 'I29 a paused master is cut off just as its switchover target gets the cluster state of the handover',
+    why: 'that cluster state lets the target be promoted, while the pause would let the master go on without its lease',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
       askSwitchover(stage, 'n2');
-      stage.until('n2 has the row', () => openRequest(stage.row('n2'))?.state === 'handing-over');
+      stage.until('n2 has the cluster state', () => openRequest(stage.row('n2'))?.state === 'handing-over');
       stage.isolate('n1');
       stage.writeAll();
       stage.untilMaster('n2', 120_000);
       stage.run(10_000);
     },
     without: {
-      // The second one is for a worker that writes such a row, the first one for who is started after that.
-      rule: 'a row that gives the place away is no pause for the master',
+      // The second replacement covers the worker that writes this cluster state. The first covers a worker
+      // that starts later.
+      rule: 'a cluster state with a handover does not count as a pause for the master',
       replacements: [
         ...one('core/lease/pause.js', 'handoverIn(registry) !== null || ', ''),
         ...pauseIsBelieved.replacements,
@@ -124,34 +128,34 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a master that hands over is seen as a standby, its votes are reset, and the handover is called off',
-    why: 'a standby has let go for good',
+    name: 'I21 a master in a handover is seen as a standby, its votes are reset, and the handover is cancelled',
+    why: 'a candidate assumes that a standby has given up its lease for good',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
       const { server } = stage.host('n1');
       stage.at('n1', 'handing-over', () => stage.resetStream('n2'));
-      // A supervisor starts it.
+      // A supervisor restarts the server.
       stage.at('n1', 'handover-stopped', () => server.start());
       askSwitchover(stage, 'n2');
       stage.untilDecision('n1', 'handover-stopped');
       stage.until('n1 is up as a standby', () => server.life === 'up' && server.inRecovery);
-      // n2 looks at everybody when it tries anew, 3 s after its first try.
+      // n2 polls every voter when it retries, 3 s after its first try.
       stage.run(3600);
       stage.cut('n1', ['n2', 'n3']);
       resetVotes(stage, 'n1', ['n2', 'n3']);
       if (!isStartedAsMaster(stage)) return;
       stage.until('n1 is the master again', () => server.writable, 5000);
-      // Its guard ends the server when the lease is over.
+      // The guard of n1 stops the server when the lease ends.
       stage.host('n1').stallWorker();
       stage.run(20_000);
     },
-    // Asked again in the freeze, that session is over in this play.
+    // The core checks again while re-pointing, and in this scenario the session has ended by then.
     without: { ...makesStandbyMaster(/S1/), replacements: remembersLetGo },
   },
   {
     name: 'I29 a worker dies as it ends the pause, and its server is cut off later',
-    why: 'the row without a pause is on the others, who elect by it; the guard was told to stand down',
+    why: 'the other nodes have the cluster state without the pause and elect by it, while the guard has stood down',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
@@ -164,14 +168,14 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     without: pauseIsBelieved,
   },
   {
-    name: 'I29 a worker dies in a pause as it gives the place away, and its server is cut off later',
-    why: 'by that row its target may be promoted; the guard was told to stand down',
+    name: 'I29 a worker dies as it starts a handover in a pause, and its server is cut off later',
+    why: 'that cluster state lets the target be promoted, while the guard has stood down',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
       stage.writeAll();
       const givesAway = (row: Registry) => openRequest(row)?.state === 'handing-over';
-      // Before it hears that the row is written.
+      // The worker hangs before it learns that the cluster state is written.
       onWrite(stage, 'n1', givesAway, () => stage.host('n1').stallWorker());
       askSwitchover(stage, 'n2');
       stage.until('the place is given away', () => givesAway(stage.row('n1')));
@@ -180,8 +184,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     without: pauseIsBelieved,
   },
   {
-    name: 'I29 the same, and its worker lives and never hears that the row is written',
-    why: 'it knows only the row before, by which the pause is on a majority',
+    name: 'I29 a worker starts a handover in a pause, and never learns that the cluster state was written',
+    why: 'the worker knows only the previous cluster state, in which the pause is established',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
@@ -192,15 +196,15 @@ export const interruptedSwitchovers: readonly Scenario[] = [
         stage.endSessionOn('n1', 'n1');
       });
       askSwitchover(stage, 'n2');
-      stage.until('n2 has the row', () => givesAway(stage.row('n2')));
+      stage.until('n2 has the cluster state', () => givesAway(stage.row('n2')));
       stage.isolate('n1');
       stage.run(120_000);
     },
     without: pauseIsBelieved,
   },
   {
-    name: 'I29 the answer to the end of a pause is lost, and an operator pauses again before the worker looks',
-    why: 'the new pause is on this server alone, and the others elect by the row between the two',
+    name: 'I29 the answer to the end of a pause is lost, and an operator pauses again before the next poll',
+    why: 'the new pause is on this server alone, and the others elect by the cluster state between the two pauses',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
@@ -225,8 +229,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     without: pauseIsBelieved,
   },
   {
-    name: 'I29 somebody sets a priority while the end of a pause is written, the worker dies, and its server is cut off',
-    why: 'the end gets a later version than its worker expected, and the row of the priority still has the pause',
+    name: 'I29 an operator sets a priority while the end of a pause is written, the worker dies, and its server is cut off',
+    why: 'the end of the pause gets a later version than the worker expected, and the version in between is still paused',
     setting: { nodes: 3, names: '', settings: { keepaliveTimeMs: 1000, leaseTtlMs: 2000 } },
     play(stage) {
       paused(stage);
@@ -249,8 +253,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     without: pauseIsBelieved,
   },
   {
-    name: 'I29 the worker dies while it ends a pause, and the next one sees the row before',
-    why: 'the commit outlives the session that wrote it, and the next worker knows of no doubt',
+    name: 'I29 a worker dies while it ends a pause, and the next worker reads the previous cluster state',
+    why: 'the commit outlives the session that wrote it, and the next worker has no reason for doubt',
     setting: { nodes: 3, names: '', settings: { keepaliveTimeMs: 1000, leaseTtlMs: 2000 } },
     play(stage) {
       paused(stage);
@@ -284,8 +288,8 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I29 the row that gives the place away was never written, and the master is cut off later',
-    why: 'the pause goes on, and in a pause nobody would take the place of a master that is ended',
+    name: 'I29 the cluster state of a handover in a pause is never written, and the master is cut off later',
+    why: 'the pause goes on, so no node would replace the master if it were fenced',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
@@ -306,7 +310,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
       stage.expect('n1 takes writes in the pause', stage.server('n1').writable);
     },
     without: {
-      rule: 'a pause in the place of a row in doubt counts',
+      rule: 'a pause counts again once the doubt about a write is resolved',
       replacements: one('core/lease/pause.js', 'isDoubtOver(k, k.pausedAt.doubtedAt)', 'false'),
       shows: /n1 takes writes in the pause/,
     },

@@ -1,11 +1,14 @@
-/** An operator's word on a pause that was true when it was said, in a session that stays open (I29). */
+/**
+ * An operator declared a paused master down, in a session that stays open. That was true at the time, but is
+ * not any more (I29).
+ */
 import { pauseOf } from '../../../../src/core/model/plan.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { insistOnSwitchover, writesOn } from '../steps/cluster.js';
 import { paused } from '../steps/pauses.js';
 
-/** In a pause n1 is stopped, an operator says on n2 that it is down, and it is started before n2 stands. */
+/** n1 is stopped in a pause. An operator declares it down on n2, and it starts again before n2 stands. */
 function isBackAfterOverride(stage: Stage): void {
   const row = stage.row('n1');
   paused(stage);
@@ -20,8 +23,8 @@ function isBackAfterOverride(stage: Stage): void {
 
 export const outdatedPauseOverrides: readonly Scenario[] = [
   {
-    name: 'I29 a paused master is said to be down, is started again in time, and is cut off much later',
-    why: 'it goes on in the same epoch, and the word counts for as long as the row is the same',
+    name: 'I29 a paused master is declared down, starts again in time, and is cut off much later',
+    why: 'it goes on in the same epoch, and the override counts as long as the cluster state is unchanged',
     setting: { nodes: 3, names: '' },
     play(stage) {
       isBackAfterOverride(stage);
@@ -30,14 +33,14 @@ export const outdatedPauseOverrides: readonly Scenario[] = [
       stage.server('n2').overruled = null;
     },
     without: {
-      rule: 'whoever begins to lead in a pause writes the row anew',
+      rule: 'a node that starts to lead in a pause rewrites the cluster state',
       replacements: one('core/replication/membership.js', '!outdateFailoverRequests(k, turn, m)', 'true'),
       shows: /^S1: /,
     },
   },
   {
-    name: 'I29 the same, and that standby gets the place by a switchover',
-    why: 'nobody was elected by that word, and its people take the cluster to be paused',
+    name: 'I29 a paused master is declared down on a standby, starts again in time, and switches over to that standby',
+    why: 'the override elected nobody, and the operator expects the pause to go on',
     setting: { nodes: 3, names: '' },
     play(stage) {
       isBackAfterOverride(stage);
@@ -48,7 +51,7 @@ export const outdatedPauseOverrides: readonly Scenario[] = [
       stage.expect('the pause goes on', pauseOf(stage.row('n2')) === 'on');
     },
     without: {
-      rule: 'a word that has come to nothing is forgotten',
+      rule: 'an override that had no effect is forgotten',
       replacements: one('core/lease/pause.js', 'livingMaster(k) !== undefined', 'false'),
       shows: /the pause goes on/,
     },

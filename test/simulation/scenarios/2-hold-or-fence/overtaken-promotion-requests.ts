@@ -1,6 +1,7 @@
 /**
- * A standby was asked to promote, and somebody else is master before it has left recovery. PostgreSQL replays all it has received first, so the row
- * of that master may show there while the promotion is still to come (I19, I21).
+ * A standby was asked to promote, and another node becomes master before it leaves recovery. PostgreSQL first
+ * replays all received WAL, so the standby may show that master's cluster state while its own promotion is
+ * still pending (I19, I21).
  */
 
 import { one, type Scenario } from '../scenario.js';
@@ -9,15 +10,15 @@ import { masterOutlivesRequest, removeNode, writesOn } from '../steps/cluster.js
 import { trustsAtOnce } from './slow-promotion-requests.js';
 
 interface Course {
-  /** While n2 waits. */
+  /** Runs while n2 waits. */
   readonly meanwhile?: () => void;
-  /** When the new row shows on n2. */
+  /** Runs when n2 shows the new cluster state. */
   readonly afterwards?: () => void;
   readonly bytesEach20Ms: number;
   readonly againWorker: boolean;
 }
 
-/** n2 gets the WAL of a master that outlived its request. */
+/** n2 is asked to promote, and then receives the WAL of the old master, which has stayed master. */
 function outlived(stage: Stage, { meanwhile, afterwards, bytesEach20Ms, againWorker }: Course): void {
   const { server } = stage.host('n2');
   stage.run(20_000);
@@ -28,7 +29,7 @@ function outlived(stage: Stage, { meanwhile, afterwards, bytesEach20Ms, againWor
   writesOn(stage, ['n1'], 3000);
   replays(bytesEach20Ms);
   writesOn(stage, ['n1'], 20_000, () => isNew('n2'));
-  stage.expect('n2 shows the new row in recovery', isNew('n2') && server.inRecovery);
+  stage.expect('n2 shows the new cluster state in recovery', isNew('n2') && server.inRecovery);
   if (againWorker) {
     stage.host('n2').startWorker();
     writesOn(stage, ['n1'], 5000);
@@ -37,7 +38,7 @@ function outlived(stage: Stage, { meanwhile, afterwards, bytesEach20Ms, againWor
   writesOn(stage, ['n1'], 20_000, () => server.writable);
   const commit = stage.write('n2');
   writesOn(stage, ['n1', 'n2'], 10_000);
-  // With sync off the checkers excuse a server that has neither worker nor guard.
+  // With sync off, the checkers excuse a server that has neither worker nor guard.
   stage.expect('n2 acknowledges nothing', !commit.acknowledged);
   if (!againWorker) stage.host('n2').startWorker();
   stage.run(30_000);
@@ -52,8 +53,8 @@ const setting = {
 
 export const overtakenPromotionRequests: readonly Scenario[] = [
   {
-    name: 'I19 who was asked to promote has the row of the next master, and is removed',
-    why: 'the promotion seemed to be over by that row: its guard stood down, and its hold was taken away',
+    name: "I19 a standby that was asked to promote replays the next master's cluster state, and is removed",
+    why: 'that cluster state suggests that no promotion is pending, so the guard would stand down and the commit hold be lifted',
     setting,
     play(stage) {
       outlived(stage, {
@@ -63,7 +64,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
       });
     },
     without: {
-      rule: 'no row of another master takes a promise back',
+      rule: 'no cluster state of another master takes a promise back',
       replacements: [
         ...one(
           'core/history/ranking.js',
@@ -76,8 +77,8 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 who was asked to promote has the row of the next master, and sync is switched off',
-    why: 'the same, without a removal',
+    name: "I21 a standby that was asked to promote replays the next master's cluster state, and sync is switched off",
+    why: 'that cluster state suggests that no promotion is pending, so the guard would stand down and the commit hold be lifted',
     setting,
     play(stage) {
       outlived(stage, {
@@ -87,7 +88,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
       });
     },
     without: {
-      rule: 'a new ballot goes on to tell of every promotion that may come',
+      rule: 'a new ballot still records every pending promotion',
       replacements: [
         ...one('core/history/ranking.js', 'toCome = obs.inRecovery ? promised(obs) : []', 'toCome = []'),
         ...trustsAtOnce,
@@ -96,8 +97,8 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     },
   },
   {
-    name: 'I19 the same, and its worker stays away',
-    why: 'its guard is gone as well, and the master took the hold away as from any standby',
+    name: 'I19 sync is switched off while a standby that was asked to promote has no worker',
+    why: 'its guard is gone too, and the master would lift the commit hold as on any standby',
     setting,
     play(stage) {
       outlived(stage, {
@@ -107,7 +108,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
       });
     },
     without: {
-      rule: 'who was asked to promote rests under hold with sync off, too',
+      rule: 'a standby that was asked to promote keeps the commit hold even with sync off',
       replacements: one('core/roles/reconcile-standbys.js', ' || isAskedToPromote(obs)', ''),
       shows: /n2 acknowledges nothing/,
     },

@@ -1,11 +1,13 @@
-/** A pause, and a master whose row says more than a majority knows, or than its standbys can show (I29, I25). */
+/**
+ * A paused master has a cluster state that no majority knows, or that its standbys cannot show (I29, I25).
+ */
 
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { paused } from '../steps/pauses.js';
 import { isReplaced, isReplacedUnseen, startsAndRefusesWorker } from './unnoticed-restarts-in-pause.js';
 
-/** The row that switches sync on gets to n3 alone. */
+/** Only n3 receives the cluster state that switches sync on. */
 function isCutAsSyncBegins(stage: Stage): void {
   paused(stage);
   const n1 = stage.server('n1');
@@ -19,7 +21,7 @@ function isCutAsSyncBegins(stage: Stage): void {
   };
   stage.server('n1').alterSystem({ userNames: 'ANY 1 (n2, n3)' });
   stage.server('n1').reload();
-  stage.until('n1 has that row', () => stage.row('n1').syncNeeded > 0);
+  stage.until('n1 has that cluster state', () => stage.row('n1').syncNeeded > 0);
   stage.run(40_000);
 }
 
@@ -27,8 +29,8 @@ const setting = { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] };
 
 export const pauseWithUncertainState: readonly Scenario[] = [
   {
-    name: 'I29 a paused master is cut off as it switches sync on, crashes, is replaced, started again, and lets its worker not in',
-    why: 'by its own row sync is in effect, and its successor was elected by the one before',
+    name: 'I29 a paused master is cut off as it switches sync on, crashes, is replaced, restarts, and refuses its worker',
+    why: 'its own cluster state has sync on, but its successor was elected by the previous one',
     setting,
     play(stage) {
       isCutAsSyncBegins(stage);
@@ -38,8 +40,8 @@ export const pauseWithUncertainState: readonly Scenario[] = [
     },
   },
   {
-    name: 'I29 the same master is stopped, replaced and started again while its worker stands still',
-    why: 'with k_r > 0 it goes on in any session',
+    name: 'I29 a paused master is cut off as it switches sync on, and is stopped, replaced and restarted while its worker hangs',
+    why: 'with k_r > 0 the worker would go on as master in any session',
     setting,
     play(stage) {
       isCutAsSyncBegins(stage);
@@ -48,7 +50,7 @@ export const pauseWithUncertainState: readonly Scenario[] = [
   },
   {
     name: 'I25 a paused master is cut off for a while, and the registry is locked',
-    why: 'its standbys show no row, and it cannot write that of a new epoch',
+    why: 'its standbys show no cluster state, and it cannot record a new epoch',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const lock = (isLocked: boolean) => {

@@ -1,4 +1,7 @@
-/** Sync off: a paused master is started anew beside its successor, and goes on without a guard under a hold that is not in force (I4, I29). */
+/**
+ * Sync off: a paused master restarts beside its successor. It must not go on without a guard under a commit
+ * hold that is not in force (I4, I29).
+ */
 
 import { barmanStreams } from '../5-joint-configuration/changed-settings.js';
 import type { Scenario } from '../scenario.js';
@@ -8,7 +11,9 @@ import { anyPause, anySession, pausedAndAlone, writePause } from '../steps/pause
 
 const standbys = ['n2', 'n3'];
 
-/** Its checkpointer is in a long fsync. Clients come only when more than T has passed since the start. */
+/**
+ * The checkpointer of n1 is in a long fsync. Clients write only when more than T has passed since the start.
+ */
 function writesLongAfterStart(stage: Stage, meanwhile: () => void = () => undefined): void {
   const n1 = stage.server('n1');
   stage.until('n1 is up', () => n1.life === 'up');
@@ -18,7 +23,9 @@ function writesLongAfterStart(stage: Stage, meanwhile: () => void = () => undefi
   writesOn(stage, ['n2', 'n1'], 10_000);
 }
 
-/** n1 loses power with a pause that nobody has, and is back while fencing_command of n2 takes 20 s. */
+/**
+ * n1 loses power with a pause that no standby has. It comes back while fencing_command of n2 runs for 20 s.
+ */
 function bootsWhileFencing(stage: Stage, others: readonly string[]): void {
   stage.run(30_000);
   stage.writeThrough('n1');
@@ -33,7 +40,7 @@ function bootsWhileFencing(stage: Stage, others: readonly string[]): void {
   stage.bootServerFirst('n1');
 }
 
-/** When they have streamed that row. */
+/** Cuts n1 off again once the standbys have streamed the pause. */
 function isCutAgain(stage: Stage, others: readonly string[]): void {
   stage.resetStream('n2');
   stage.run(13_000);
@@ -42,8 +49,8 @@ function isCutAgain(stage: Stage, others: readonly string[]): void {
 
 export const pauseWithoutHold: readonly Scenario[] = [
   {
-    name: 'I4 a pause is ended elsewhere by a true word, the master is started again, and its checkpointer is busy',
-    why: 'its claim has no end and no guard, and a hold that shows keeps no commit waiting yet',
+    name: 'I4 a pause is ended elsewhere while the master is down, and the master restarts with a busy checkpointer',
+    why: 'its claim has no deadline and no guard, and the commit hold shows but does not block commits yet',
     setting: { nodes: 3, names: '' },
     play(stage) {
       pausedAndAlone(stage);
@@ -59,8 +66,8 @@ export const pauseWithoutHold: readonly Scenario[] = [
     without: anyPause,
   },
   {
-    name: 'I29 a master boots with a pause that nobody had, and the candidate gets that row during fencing_command',
-    why: 'the pause is on a majority then, and the election has judged without it',
+    name: 'I29 a master boots with a pause that no standby had, and the candidate receives that pause during fencing_command',
+    why: 'the pause is then on a majority, but the election has decided without it',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { fencingCommand: true } },
     play(stage) {
       bootsWhileFencing(stage, standbys);
@@ -69,8 +76,8 @@ export const pauseWithoutHold: readonly Scenario[] = [
     without: anySession,
   },
   {
-    name: 'I29 the same, and no checkpointer is busy: its names ask for a receiver that is no node',
-    why: 'a claim with an end leaves those alone, and the pause takes its end away',
+    name: 'I29 a master with an external synchronous receiver boots with a pause, which the candidate receives during fencing_command',
+    why: 'a claim with a deadline leaves those standby names alone, and the pause removes the deadline',
     setting: { nodes: 6, names: '', neverMaster: ['n3', 'n4', 'n5'], settings: { fencingCommand: true } },
     play(stage) {
       barmanStreams(stage);

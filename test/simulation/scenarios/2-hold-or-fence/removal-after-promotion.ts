@@ -1,4 +1,7 @@
-/** What the promise in a server's files does not tell of a node that no row names (I22). */
+/**
+ * A node was removed around the time of its promotion, and the promise in its server's files does not settle
+ * its role (I22).
+ */
 import { markFenced } from '../../model/own-server.js';
 import { one, type Scenario } from '../scenario.js';
 import { mustServe, waitsToPromote, writesOn } from '../steps/cluster.js';
@@ -8,8 +11,8 @@ import { revoke } from './revoked-registry.js';
 
 export const removalAfterPromotion: readonly Scenario[] = [
   {
-    name: 'I22 a promoted server has got the row of its removal, loses power before it is fenced, and boots',
-    why: 'the promise is of the start before, and it would pass for a removed node that lives on by itself',
+    name: 'I22 a promoted server receives its own removal, loses power before it is fenced, and boots',
+    why: 'the promise dates from the previous start, so the server would pass for a removed node that runs on its own',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'], settings: { fencingCommand: true } },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
@@ -29,13 +32,13 @@ export const removalAfterPromotion: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 10_000);
     },
     without: {
-      rule: 'a promotion without its row counts after a start of the server, too',
+      rule: 'an unrecorded promotion still counts after the server restarts',
       replacements: one('core/roles/removal.js', '&& hasBootedAsPromoted(obs)', '&& false'),
       shows: /^S[13]: /,
     },
   },
   {
-    name: 'I21 a fenced node has got that removal and the promotion, and leaves the node that no row names',
+    name: 'I21 a fenced node receives both the removal and the promotion of another node, and stops following it',
     why: 'its ballot is the only one that the next candidate sees, and points at nobody',
     setting: {
       nodes: 3,
@@ -46,7 +49,8 @@ export const removalAfterPromotion: readonly Scenario[] = [
     play(stage) {
       const n3 = stage.server('n3');
       removedUnseen(stage);
-      // As its worker leaves it after a promotion that failed before it began. Only a master takes that mark away.
+      // The worker leaves a server like this after a promotion that failed before it began. Only a master
+      // clears the fence.
       stage.host('n3').killWorker();
       n3.crash('ended by its guard');
       markFenced(n3, null);
@@ -72,8 +76,8 @@ export const removalAfterPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 after a failover the registry is dropped and made anew, with another name for the master',
-    why: 'the promise of that promotion is still in the files of the master, and no row tells of it any more',
+    name: 'I22 after a failover the registry is dropped and recreated, with another name for the master',
+    why: "the promise of that promotion is still in the master's files, and no cluster state records it any more",
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       stage.powerOff('n1');
@@ -94,14 +98,14 @@ export const removalAfterPromotion: readonly Scenario[] = [
       stage.server('n2').writeRow({ ...row, version: row.version + 1 });
     },
     without: {
-      rule: 'a promise counts only while the server is in recovery, or on a timeline that its row does not reach',
+      rule: 'a promise counts only while the server is in recovery, or on a timeline that its cluster state does not reach',
       replacements: one('core/roles/removal.js', '(obs.inRecovery || hasUnrecordedPromotion(obs))', 'true'),
       shows: /the master is ended/,
     },
   },
   {
-    name: 'I25 the worker of one of three reads of a removal that only the master has; that one is lost, and its own server crashes',
-    why: 'the third needs its vote',
+    name: "I25 one of three workers reads of a removal that only the master has, the master is lost, and the worker's server crashes",
+    why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
     play(stage) {
       for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());
@@ -124,8 +128,8 @@ export const removalAfterPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 a node that is being promoted gets by its old stream that the registry is dropped',
-    why: 'the others have not got that, and elect',
+    name: 'I22 a node that is being promoted learns through its old stream that the registry was dropped',
+    why: 'the other nodes have not received that, and elect a master',
     setting: { nodes: 5, names: '', settings: { fencingCommand: true } },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];

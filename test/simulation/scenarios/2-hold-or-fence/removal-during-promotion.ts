@@ -1,4 +1,7 @@
-/** Sync off: a node that was asked to promote learns of its removal by a row that no majority has (I4, I22). */
+/**
+ * Sync off: a node that was asked to promote learns of its removal from a cluster state that no majority has
+ * (I4, I22).
+ */
 
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -17,7 +20,10 @@ import { trustsAtOnce } from './slow-promotion-requests.js';
 
 const others = ['n3', 'n4', 'n5'];
 
-/** n2 gets another address. n1 is cut off as it takes n2 out of the voters for that, and people remove n2 there. */
+/**
+ * n2 gets a new address. n1 is cut off as it takes n2 out of the voters for that, and an operator then
+ * removes n2 on n1.
+ */
 export function removedUnseen(stage: Stage): void {
   stage.run(20_000);
   stage.at('n1', 'voter-removed', () => stage.isolate('n1'));
@@ -31,14 +37,14 @@ export function removedUnseen(stage: Stage): void {
   removeNode(stage, 'n2');
 }
 
-/** n2 is alone from now on, and the others elect. */
+/** n2 is cut off from now on, and the others elect a master. */
 function othersGoOn(stage: Stage): void {
   stage.isolate('n2');
   stage.heal('n1', others);
   writesOn(stage, ['n1', 'n2', ...others], 60_000);
 }
 
-/** fencing_command takes 900 ms, in which the way to n1 is open again. */
+/** fencing_command takes 900 ms. Meanwhile n2 can reach n1 again. */
 function meetsWhileFencing(stage: Stage, then: () => void): void {
   const { random } = stage.cluster.world;
   stage.at('n2', 'nodes-frozen', () => {
@@ -49,9 +55,12 @@ function meetsWhileFencing(stage: Stage, then: () => void): void {
   });
 }
 
-/** The old stream of n2 brings the last rows of n1, which nobody replays before the request. Returns what lets its worker in on n1. */
+/**
+ * The old stream of n2 delivers the last cluster states of n1, which no node replays before the promotion
+ * request. The returned function lets the worker of n2 connect to n1.
+ */
 export function removalIsOnItsWay(stage: Stage, followers = others): () => void {
-  // Its worker gets no session there yet.
+  // The worker of n2 gets no session on n1 yet.
   const n1 = stage.server('n1');
   const accept = n1.accept.bind(n1);
   n1.accept = (connection, kind, ...rest) => {
@@ -63,7 +72,7 @@ export function removalIsOnItsWay(stage: Stage, followers = others): () => void 
   return () => Reflect.deleteProperty(n1, 'accept');
 }
 
-/** The same, until just after the request to promote. */
+/** Like `removalIsOnItsWay`, and runs until just after the promotion request. */
 export function isPromotedWithItsRemoval(stage: Stage, followers = others): () => void {
   const letsIn = removalIsOnItsWay(stage, followers);
   stage.untilDecision('n2', 'promoting');
@@ -91,13 +100,13 @@ const onlyInRecovery = one(
 export const removalDuringPromotion: readonly Scenario[] = [
   {
     name: 'I22 a node that is being promoted reads on the former master that it was removed',
-    why: 'its server leaves recovery all the same, and needs the votes and the guard',
+    why: 'its server leaves recovery anyway, and needs the votes and the guard',
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
       const takesStandbys = takesNoStandby(stage.server('n1'));
       stage.resetStream('n2');
-      // The first look at n1 has to be sent twice.
+      // The first poll of n1 has to be sent twice.
       meetsWhileFencing(stage, () => stage.at('n2', 'node-back', () => stage.cut('n1', 'n2')));
       stage.untilDecision('n2', 'promoting');
       stage.heal('n1', 'n2');
@@ -109,8 +118,8 @@ export const removalDuringPromotion: readonly Scenario[] = [
     without: mustEnd,
   },
   {
-    name: 'I22 a node that is being promoted gets the row of its removal by its old stream',
-    why: 'it would pass for a removed node that lives on by itself',
+    name: 'I22 a node that is being promoted receives its own removal through its old stream',
+    why: 'it would pass for a removed node that runs on its own',
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
@@ -122,7 +131,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     without: mustEnd,
   },
   {
-    name: 'I22 the same is read by the next worker of a node that is being promoted, whose checkpointer is busy',
+    name: 'I22 the next worker of a node that is being promoted reads of its removal while the checkpointer is busy',
     why: 'its hold is not in force, so its guard must not stand down when it leaves recovery',
     setting: { nodes: 5, names: '', neverMaster: others },
     play(stage) {
@@ -143,8 +152,8 @@ export const removalDuringPromotion: readonly Scenario[] = [
     without: { ...mustEnd, replacements: [...mustEnd.replacements, ...trustsAtOnce] },
   },
   {
-    name: 'I21 a node that is being promoted has passed the row of its removal on, and its worker dies',
-    why: 'no row names it any more, and only its guard ends its lease',
+    name: 'I21 a node that is being promoted has passed its own removal on to the standbys, and its worker dies',
+    why: 'no cluster state names it any more, and only its guard ends its lease',
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
@@ -161,8 +170,8 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 a node that is being promoted reads of its removal, and the first try to end its server fails',
-    why: 'until the next one it needs the votes and the guard as before',
+    name: 'I22 a node that is being promoted reads of its removal, and the first attempt to stop its server fails',
+    why: 'it needs the votes and the guard until the next attempt',
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
@@ -185,7 +194,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 the next worker sees in one look that its server has left recovery, and that its node was removed',
+    name: 'I22 the next worker sees in one poll that its server has left recovery and that its node was removed',
     why: 'it is no longer asked to promote, and its hold is not in force',
     setting: withFencing,
     play(stage) {
@@ -211,14 +220,14 @@ export const removalDuringPromotion: readonly Scenario[] = [
       othersGoOn(stage);
     },
     without: {
-      rule: 'a promotion counts until its row is written, in recovery or not',
+      rule: 'a promotion counts until its cluster state is written, in recovery or not',
       replacements: [...onlyInRecovery, ...trustsAtOnce],
       shows: /^S1: /,
     },
   },
   {
-    name: 'I22 a promoted server takes no session of its worker, which reads on the former master that it was removed',
-    why: 'it has no row of its own yet, and is writable',
+    name: 'I22 a promoted server refuses its worker, which reads on the former master that its node was removed',
+    why: 'the server is writable, and has not recorded its epoch',
     setting: { nodes: 5, names: '', neverMaster: others },
     play(stage) {
       removedUnseen(stage);
@@ -242,7 +251,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 worker and guard of a promoted server are killed, and the next worker finds its node removed',
+    name: 'I22 the worker and guard of a promoted server are killed, and the next worker finds its node removed',
     why: 'it would leave that server to a guard that is not there',
     setting: withFencing,
     play(stage) {
@@ -263,8 +272,8 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 those who have got that removal and the promotion leave the node that no row names',
-    why: 'their ballots point at nobody then',
+    name: 'I21 standbys that have received both the removal and the promotion of a node stop following it',
+    why: 'their ballots then point at nobody',
     setting: withFencing,
     play(stage) {
       removedUnseen(stage);
@@ -290,8 +299,8 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 one of three is fenced for a removal that only the master of before has, and that one is lost',
-    why: 'the third needs its vote',
+    name: 'I25 one of three nodes is fenced for a removal that only the old master has, and that master is lost',
+    why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict', fencingCommand: true } },
     play(stage) {
       stage.host('n3').killWorker();
@@ -315,8 +324,8 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the server of one of three crashes, and its worker reads of a removal that only the master has, which is lost then',
-    why: 'the third needs its vote',
+    name: 'I25 one of three servers crashes, its worker reads of a removal that only the master has, and the master is lost',
+    why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
     play(stage) {
       for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());

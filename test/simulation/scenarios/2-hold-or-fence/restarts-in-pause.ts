@@ -1,4 +1,4 @@
-/** A paused cluster, whose people do as they like with its servers (I29). */
+/** Operators stop and start the servers of a paused cluster (I29). */
 
 import { barmanStreams } from '../5-joint-configuration/changed-settings.js';
 import { one, type Scenario } from '../scenario.js';
@@ -6,14 +6,17 @@ import type { Stage } from '../stage.js';
 import { mustServe, writesOn } from '../steps/cluster.js';
 import { anySession, pausedAndAlone } from '../steps/pauses.js';
 
-/** Its people stop its server. */
+/** An operator stops the server of n1. */
 function stoppedInPause(stage: Stage, ...withIt: readonly string[]): void {
   pausedAndAlone(stage, ...withIt);
   stage.server('n1').stop(() => undefined);
   stage.run(2000);
 }
 
-/** Others end the pause then by SELECT pgkeeper.resume(master_is_down => true), which is true, and n1 is started again. */
+/**
+ * An operator on the other side ends the pause by SELECT pgkeeper.resume(master_is_down => true), which is
+ * true at the time. Then n1 is started again.
+ */
 function endedElsewhere(stage: Stage, others: readonly string[], withIt: readonly string[] = []): void {
   stoppedInPause(stage, ...withIt);
   for (const name of others) stage.server(name).overruled = stage.row(name).version;
@@ -24,8 +27,8 @@ function endedElsewhere(stage: Stage, others: readonly string[], withIt: readonl
 
 export const restartsInPause: readonly Scenario[] = [
   {
-    name: 'I25 a paused master is cut off from all, and its worker is restarted',
-    why: 'the new worker cannot know whether the pause is over: it would end the server, and leave it down when the cut is over',
+    name: 'I25 a paused master is cut off from all nodes, and its worker restarts',
+    why: 'the new worker cannot know whether the pause is over, so it would stop the server and leave it down after the cut',
     setting: { nodes: 3, names: '' },
     play(stage) {
       pausedAndAlone(stage);
@@ -37,7 +40,7 @@ export const restartsInPause: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'a claim in a pause waits under hold',
+      rule: 'a claim in a pause waits under the commit hold',
       replacements: [
         ...one('core/election/election.js', 'isPausedMaster(k) && isHeld', 'false'),
         ...one('core/election/election.js', 'if (e.holdProven)', 'if (false)'),
@@ -46,8 +49,8 @@ export const restartsInPause: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 sync off: a paused master that is cut off from all is restarted by its people',
-    why: 'its worker would end it for its lease, and leave it down for the pause, also when the cut is over',
+    name: 'I25 sync off: an operator restarts a paused master that is cut off from all nodes',
+    why: 'its worker would stop the server for lack of a lease, and leave it down for the pause even after the cut',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stoppedInPause(stage);
@@ -57,23 +60,23 @@ export const restartsInPause: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'in a pause a restarted master without its votes stays under hold',
+      rule: 'in a pause a restarted master without its votes stays under the commit hold',
       replacements: one('core/roles/starting.js', 'isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : ', ''),
       shows: /^L1: /,
     },
   },
   {
-    name: 'I29 the same, and they end the pause elsewhere before it is started again',
-    why: 'somebody else is master by then, and it knows nothing of that',
+    name: 'I29 a paused master is cut off and stopped, and the pause is ended elsewhere before it restarts',
+    why: 'another node is master by then, and the old master does not know',
     setting: { nodes: 3, names: '' },
     play(stage) {
       endedElsewhere(stage, ['n2', 'n3']);
-      // Its worker needs a moment to see it.
+      // Its worker needs a moment to notice the start.
       stage.run(1500);
       writesOn(stage, ['n1', 'n2', 'n3'], 30_000);
     },
     without: {
-      rule: 'a restarted master takes no writes without its votes, in a pause either',
+      rule: 'a restarted master takes no writes without its votes, even in a pause',
       replacements: one(
         'core/roles/starting.js',
         'claimUnderHold(k, turn, k.now)',
@@ -83,8 +86,8 @@ export const restartsInPause: readonly Scenario[] = [
     },
   },
   {
-    name: 'I29 the same, and its names ask for a receiver that is no node',
-    why: 'they stand in the place of the hold, and that receiver acknowledges',
+    name: 'I29 a paused master with an external synchronous receiver is stopped, and the pause is ended elsewhere before it restarts',
+    why: 'the standby names would stay in place of the commit hold, and that receiver confirms commits',
     setting: { nodes: 6, names: '' },
     play(stage) {
       barmanStreams(stage);
@@ -94,11 +97,11 @@ export const restartsInPause: readonly Scenario[] = [
       endedElsewhere(stage, others, ['n6']);
       stage.run(5000);
       writesOn(stage, ['n1', ...others], 30_000);
-      // That receiver has more than the new master, and cannot follow it.
+      // That receiver has more WAL than the new master, and cannot follow it.
       stage.configureStandbyNames('');
     },
     without: {
-      rule: 'a claim without an end holds commits whatever is set',
+      rule: 'a claim without a deadline holds commits whatever the standby names are',
       replacements: one('core/election/election-round.js', 'e.giveUpAt !== null && !e.mustHold', 'true'),
       shows: /^S[13]: /,
     },

@@ -1,9 +1,15 @@
-/** A registry that is gone or cannot be read any more: with the WAL that comes to one server earlier than to another. */
+/**
+ * The registry is dropped or becomes unreadable. The WAL with that change reaches one server before another
+ * (I13, I21, I22, I26).
+ */
 import { holds } from '../../model/wal.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 
-/** `revoke usage on schema pgkeeper`: whoever has replayed it shows no registry (DROP SCHEMA does the same). Gives the way back. */
+/**
+ * Runs `revoke usage on schema pgkeeper`. A server that has replayed it shows no registry, as after DROP
+ * SCHEMA. The returned function grants it again.
+ */
 export function revoke(stage: Stage, master: string): () => void {
   const { branch } = stage.server(master);
   const lsn = stage.server(master).append(60);
@@ -26,8 +32,8 @@ export function revoke(stage: Stage, master: string): () => void {
 
 export const revokedRegistry: readonly Scenario[] = [
   {
-    name: 'I13 the right to read the registry is revoked while a standby is away, and the master dies',
-    why: 'a server whose registry cannot be read has data all the same: it is no lesser log',
+    name: 'I13 the privilege to read the registry is revoked while a standby is away, and the master dies',
+    why: 'a server with an unreadable registry still has data, so its log must not count as shorter',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.cut('n3', ['n1', 'n2']);
@@ -42,7 +48,7 @@ export const revokedRegistry: readonly Scenario[] = [
       grant();
     },
     without: {
-      rule: 'a log whose registry is unknown is no lesser one, and its server follows nobody for certain',
+      rule: 'a log with an unknown registry does not count as shorter, nor its server as re-pointed',
       replacements: [
         ...one('core/history/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
         ...one('core/election/election-round.js', 'if (obs?.registry == null)', 'if (obs === null)'),
@@ -51,8 +57,8 @@ export const revokedRegistry: readonly Scenario[] = [
     },
   },
   {
-    name: 'I22 sync off: the right to read the registry is revoked on a master that was just cut off',
-    why: 'its worker leaves it alone and its guard stands down, and the others know of nothing',
+    name: 'I22 sync off: the privilege to read the registry is revoked on a master that was just cut off',
+    why: 'its worker would leave it alone and its guard would stand down, while the other nodes know nothing of that',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -68,8 +74,8 @@ export const revokedRegistry: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 sync off: the right was revoked while a standby was away, which is back when the master is cut off',
-    why: 'that the votes of the master were given up does not say that it takes no writes',
+    name: 'I21 sync off: the privilege to read the registry is revoked while a standby is away, which returns when the master is cut off',
+    why: 'a master that has released its votes may still accept writes',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -84,7 +90,7 @@ export const revokedRegistry: readonly Scenario[] = [
       grant();
     },
     without: {
-      rule: 'a server whose registry is unknown follows nobody for certain',
+      rule: 'a server with an unknown registry does not count as re-pointed',
       replacements: [
         ...one('core/history/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
         ...one('core/election/election-round.js', 'if (obs?.registry == null)', 'if (obs === null)'),
@@ -93,8 +99,8 @@ export const revokedRegistry: readonly Scenario[] = [
     },
   },
   {
-    name: 'I26 the right to read the registry is revoked in a whole cluster and granted again',
-    why: 'a master that is fenced for it leaves nobody who could grant it',
+    name: 'I26 the privilege to read the registry is revoked in the whole cluster and granted again',
+    why: 'fencing the master would leave no server on which to grant it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const grant = revoke(stage, 'n1');

@@ -1,10 +1,16 @@
-/** Sync off: the statement that asks for a promotion outlives its worker, and nothing shows of it yet when the next one looks (I22). */
+/**
+ * Sync off: the statement that requests a promotion outlives its worker, and shows no effect yet when the
+ * next worker polls (I22).
+ */
 import type { Server } from '../../model/server.js';
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { waitsToPromote, writesOn } from '../steps/cluster.js';
 
-/** Its backend waits for the disk in pg_promote, and keeps the vote: request and reload come when that is over. Its worker is started anew meanwhile. */
+/**
+ * The backend waits for the disk in pg_promote and keeps the vote. The request and the reload follow when the
+ * wait ends. The worker restarts meanwhile.
+ */
 function hangsInRequest(stage: Stage, name: string, forMs: number, goesOn: (server: Server) => void): void {
   const host = stage.host(name);
   const { server } = host;
@@ -33,7 +39,7 @@ function asksAndReloads(server: Server): void {
   server.reload();
 }
 
-/** n1 is lost, and n2 is cut off as it is asked. */
+/** n1 is lost, and n2 is cut off as it is asked to promote. */
 function asksAlone(stage: Stage, forMs: number, goesOn: (server: Server) => void): void {
   stage.run(20_000);
   hangsInRequest(stage, 'n2', forMs, goesOn);
@@ -57,8 +63,8 @@ const standsDownAtOnce: Without = {
 
 export const slowPromotionRequests: readonly Scenario[] = [
   {
-    name: 'I22 the request for a promotion waits for a disk, and the worker that sent it is started anew',
-    why: 'the next one finds a plain standby, and would stand the guard down',
+    name: 'I22 a promotion request waits for the disk, and the worker that sent it restarts',
+    why: 'the next worker finds a plain standby, and would stand down the guard',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.run(20_000);
@@ -70,8 +76,8 @@ export const slowPromotionRequests: readonly Scenario[] = [
     without: standsDownAtOnce,
   },
   {
-    name: 'I22 the same for a second, and the postmaster hangs from then on',
-    why: 'the session of the worker before is gone, and its promise does not show',
+    name: 'I22 a promotion request waits a second for the disk while its worker restarts, and the postmaster then hangs',
+    why: "the previous worker's session is gone, and its promise does not show",
     setting: { nodes: 3, names: '' },
     play(stage) {
       asksAlone(stage, 1000, (server) => server.after(35_000, () => asksAndReloads(server)));
@@ -79,7 +85,7 @@ export const slowPromotionRequests: readonly Scenario[] = [
     without: standsDownAtOnce,
   },
   {
-    name: 'I22 the same until statement_timeout, and the promotion is slow',
+    name: 'I22 a promotion request waits until statement_timeout while its worker restarts, and the promotion is slow',
     why: 'the statement is cancelled between the request and the reload',
     setting: { nodes: 3, names: '' },
     play(stage) {

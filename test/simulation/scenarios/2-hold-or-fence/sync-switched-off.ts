@@ -1,4 +1,7 @@
-/** Sync is switched off, and the hold of the first candidate is not what the second one takes it for (I8, I19, I21). */
+/**
+ * Sync is switched off, and the second candidate wrongly assumes that the first one holds its commits (I8,
+ * I19, I21).
+ */
 import { ballotOf } from '../../../../src/core/history/ballot.js';
 import { pointsBeforeReplay } from '../6-no-lost-commit/slow-replay.js';
 import { one, type Scenario } from '../scenario.js';
@@ -17,7 +20,7 @@ import { pausesReplay, stallDisk } from '../steps/streams.js';
 
 const lagging = ['n4', 'n5'];
 
-/** Only n3 gets the row that ends sync, and n1 is lost. */
+/** Only n3 receives the cluster state that ends sync, and n1 is lost. */
 function switchesOffWithOne(stage: Stage): void {
   stage.isolate('n2');
   stage.cut('n1', lagging);
@@ -26,7 +29,7 @@ function switchesOffWithOne(stage: Stage): void {
   stage.powerOff('n1');
 }
 
-/** n3 is promoted, and in that moment its voters go over to n2. */
+/** n3 is promoted, and at that moment its voters go over to n2. */
 function votersChangeSides(
   stage: Stage,
   stalls = lagging.map((name) => stallDisk(stage.server(name))),
@@ -43,28 +46,29 @@ function votersChangeSides(
 
 export const syncSwitchedOff: readonly Scenario[] = [
   {
-    name: 'I8 one node is elected by the row that switches sync off, and the next one by the row before',
-    why: 'the second one takes every rival to be under hold',
+    name: 'I8 one node is elected by the cluster state that switches sync off, and the next by the previous one',
+    why: 'the second candidate assumes that every rival holds its commits',
     setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
     play(stage) {
       switchesOffWithOne(stage);
-      // As people may do once sync is off.
+      // An operator may do this once sync is off.
       alterStandbyNames(stage, null, 'n3');
       votersChangeSides(stage);
     },
     without: {
-      rule: 'a promotion holds commits while the row of one of its voters wishes sync',
+      rule: 'a promotion holds commits while one of its voters has sync configured',
       replacements: one('core/election/new-epoch.js', '|| lagsWithSync(k, e)', ''),
       shows: /S1|S4/,
     },
   },
   {
     name: 'I8 sync is switched on and off again while two voters replay nothing',
-    why: 'they show off to the first candidate, and on to the second',
+    why: 'they show sync off to the first candidate, and on to the second',
     setting: { nodes: 5, names: '', neverMaster: lagging },
     play(stage) {
       const stalls = lagging.map((name) => pausesReplay(stage.server(name)));
-      // n3 never gets the hold: the master is not let in, and its own worker never sees the row in between.
+      // n3 never gets the commit hold: the master cannot connect, and its own worker never sees the cluster
+      // state in between.
       acceptsNoSessions(stage, 'n3');
       const replays = pausesReplay(stage.server('n3'));
       stage.configureStandbyNames('ANY 2 (n2, n4, n5)');
@@ -76,13 +80,13 @@ export const syncSwitchedOff: readonly Scenario[] = [
       Reflect.deleteProperty(stage.server('n3'), 'accept');
     },
     without: {
-      rule: 'a promotion holds commits while one of its voters shows an older row',
+      rule: 'a promotion holds commits while one of its voters shows an older cluster state',
       replacements: one('core/election/new-epoch.js', 'compareRegistry(row, ours) < 0', 'false'),
       shows: /S1|S4/,
     },
   },
   {
-    name: 'I19 the checkpointer is busy on the only standby that has the row which ends sync',
+    name: 'I19 the checkpointer is busy on the only standby that has the cluster state which ends sync',
     why: 'a hold that is set again for the promotion does not come into force',
     setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
     play(stage) {
@@ -93,13 +97,13 @@ export const syncSwitchedOff: readonly Scenario[] = [
       votersChangeSides(stage);
     },
     without: {
-      rule: 'standbys keep the hold until the row that ends sync is established',
+      rule: 'standbys keep the hold until the cluster state that ends sync is established',
       replacements: one('core/roles/reconcile-standbys.js', 'isRowEstablished(k)', 'true'),
       shows: /S1|S4/,
     },
   },
   {
-    name: 'I21 a candidate writes over the ballots of a rival, learns that sync is off, and begins anew',
+    name: "I21 a candidate overwrites a rival's ballots, learns that sync is off, and starts over",
     why: 'in its next round all ballots are its own',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: lagging },
     play(stage) {
@@ -133,7 +137,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n3'], 15_000);
     },
     without: {
-      rule: 'a ballot that took the place of one whose lease may run is not taken for an own one',
+      rule: "a ballot that replaced one whose lease may still run does not count as the candidate's own",
       replacements: [
         ...one('core/election/rivals.js', 'if (k.now < e.rivalsUntil)', 'if (false)'),
         ...noProof,
@@ -143,8 +147,8 @@ export const syncSwitchedOff: readonly Scenario[] = [
     },
   },
   {
-    name: 'I21 a ballot is taken away and written again by a rival while its first writer is cut off',
-    why: 'it looks like the own one',
+    name: 'I21 a ballot is cleared and then written again by a rival while its first writer is cut off',
+    why: 'the first writer takes it for its own ballot',
     setting: {
       nodes: 5,
       names: 'ANY 1 (n3, n4, n5)',
@@ -179,21 +183,21 @@ export const syncSwitchedOff: readonly Scenario[] = [
       writesOn(stage, ['n2', 'n3'], 15_000);
     },
     without: {
-      rule: 'after a gap in the looks no ballot is known to be the own one',
+      rule: "after a gap in the polls, no ballot is known to be the candidate's own",
       replacements: one('core/links/links.js', '|| isAfterGap', ''),
       shows: /S1/,
     },
   },
   {
-    name: 'I8 a master that alone has the row which ends sync claims after an election',
-    why: 'its names of before would let commits go, in an epoch below that of the election',
+    name: "I8 a master that alone has the cluster state which ends sync claims after another node's election",
+    why: 'its earlier standby names would release commits, in an epoch below that of the election',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       const server = stage.server('n1');
       stage.at('n1', 'sync-change', () => stage.isolate('n1'));
       server.alterSystem({ userNames: '' });
       server.reload();
-      stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+      stage.until('n1 has the cluster state', () => stage.row('n1').syncWished === 0);
       stage.powerOff('n1');
       stage.at('n2', 'promoting', () => stage.isolate('n2'));
       stage.untilDecision('n2', 'promoted');
@@ -219,7 +223,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
       stage.untilMaster('n2');
     },
     without: {
-      rule: 'a claim holds commits where the row of one of its voters wishes sync',
+      rule: 'a claim holds commits if one of its voters has sync configured',
       replacements: [
         ...one('core/lease/lease.js', '[k.registry, ...rows]', '[k.registry]'),
         ...rivalsByOwnTtl,

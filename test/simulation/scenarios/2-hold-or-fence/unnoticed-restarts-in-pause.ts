@@ -1,4 +1,6 @@
-/** Sync off: a paused master is started anew beside its successor, and its worker does not take that for a start (I29). */
+/**
+ * Sync off: a paused master restarts beside its successor, and its worker does not notice the restart (I29).
+ */
 
 import { barmanStreams } from '../5-joint-configuration/changed-settings.js';
 import type { Scenario } from '../scenario.js';
@@ -6,7 +8,7 @@ import type { Stage } from '../stage.js';
 import { writesOn } from '../steps/cluster.js';
 import { anySession, pausedAndAlone, servesAfterCut, withoutEnd } from '../steps/pauses.js';
 
-/** By a word that is true, and is taken back before n1 is started again. */
+/** An operator rightly declares n1 down, and withdraws that before n1 restarts. */
 export function isReplaced(stage: Stage, afterMs = 8000): void {
   stage.run(afterMs);
   stage.server('n2').overruled = stage.row('n2').version;
@@ -15,7 +17,10 @@ export function isReplaced(stage: Stage, afterMs = 8000): void {
   stage.writeThrough('n2');
 }
 
-/** Clients have taken every connection, or a password was changed. They write only long after the start. */
+/**
+ * n1 starts and refuses its worker, as when clients take every connection or a password has changed. Clients
+ * write only long after the start.
+ */
 export function startsAndRefusesWorker(stage: Stage): void {
   const n1 = stage.server('n1');
   const accept = n1.accept.bind(n1);
@@ -27,7 +32,7 @@ export function startsAndRefusesWorker(stage: Stage): void {
   n1.accept = accept;
 }
 
-/** Stopped, replaced and started again while its worker stands still. */
+/** n1 is stopped, replaced and restarted while its worker hangs. */
 export function isReplacedUnseen(stage: Stage): void {
   stage.host('n1').stallWorker();
   stage.run(5000);
@@ -40,7 +45,7 @@ export function isReplacedUnseen(stage: Stage): void {
   writesOn(stage, ['n2', 'n1'], 5000);
 }
 
-/** It was marked, and comes up read-only: its people take the signal away, and start it once more. */
+/** n1 was fenced and comes up read-only. An operator removes standby.signal and starts it again. */
 function isStartedTwice(stage: Stage): void {
   const n1 = stage.server('n1');
   n1.stop(() => undefined);
@@ -57,7 +62,7 @@ function isStartedTwice(stage: Stage): void {
 
 export const unnoticedRestartsInPause: readonly Scenario[] = [
   {
-    name: 'I29 a paused master is stopped, replaced, started again, and lets its worker not in',
+    name: 'I29 a paused master is stopped, replaced and restarted, and refuses its worker',
     why: 'a server that runs and does not answer is left alone in a pause, and the guard stands down again',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
@@ -69,8 +74,8 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     without: withoutEnd,
   },
   {
-    name: 'I29 the same after a crash',
-    why: 'it never passes for stopped',
+    name: 'I29 a paused master crashes, is replaced and restarted, and refuses its worker',
+    why: 'the server never counts as stopped',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       pausedAndAlone(stage);
@@ -81,8 +86,8 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     without: withoutEnd,
   },
   {
-    name: 'I29 a paused master is stopped, replaced and started again while its worker stands still',
-    why: 'the worker ends its old session itself, for the vote that has run out, and goes on as the master in a new one',
+    name: 'I29 a paused master is stopped, replaced and restarted while its worker hangs',
+    why: 'the worker ends its old session because the vote has expired, and would go on as master in a new one',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       pausedAndAlone(stage);
@@ -91,7 +96,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     without: anySession,
   },
   {
-    name: 'I29 a paused master is replaced, comes up as a standby, is made writable by hand, and its checkpointer is busy',
+    name: 'I29 a paused master is replaced, comes up as a standby, and is made writable by hand while its checkpointer is busy',
     why: 'its claim ends as a paused master, without a guard and without a proof of the hold',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
@@ -104,7 +109,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     without: anySession,
   },
   {
-    name: 'I29 the same, and no checkpointer is busy: its names ask for a receiver that is no node',
+    name: 'I29 a paused master with an external synchronous receiver is replaced, comes up as a standby, and is made writable by hand',
     why: 'no hold is set at all',
     setting: { nodes: 6, names: '', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
@@ -123,7 +128,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     without: anySession,
   },
   {
-    name: 'I25 a paused master that is cut off is restarted twice',
+    name: 'I25 a paused master that is cut off restarts twice',
     why: 'the second stop meets a claim under a proven hold, and no pause that counts',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -137,7 +142,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a paused master that is cut off loses the session of its worker twice',
+    name: "I25 a paused master that is cut off loses its worker's session twice",
     why: 'its server was never down',
     setting: { nodes: 3, names: '' },
     play(stage) {

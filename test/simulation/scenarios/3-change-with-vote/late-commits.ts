@@ -1,4 +1,6 @@
-/** Commits of the worker that are later than it thinks: one that goes on when its session is gone, one that waits for others. */
+/**
+ * A worker's commit is later than the worker assumes: it outlives its session, or it waits for other commits.
+ */
 import { openRequest } from '../../../../src/core/model/plan.js';
 import type { ReasonCode } from '../../../../src/core/model/reasons.js';
 import { one, type Scenario, type Without } from '../scenario.js';
@@ -6,7 +8,7 @@ import type { Stage } from '../stage.js';
 import { askSwitchover, comesBack, degrade, removeNodes, writeOften } from '../steps/cluster.js';
 
 const alwaysNotifies: Without = {
-  rule: 'the registry is written without NOTIFY under hold, and while somebody waits with one',
+  rule: 'the registry is written without NOTIFY under the commit hold, and while a notifying commit waits',
   replacements: [],
   inModel(cluster) {
     for (const { server } of cluster.hosts) server.alwaysNotifies = true;
@@ -16,20 +18,23 @@ const alwaysNotifies: Without = {
 
 const shortLease = { nodes: 3, names: 'ANY 1 (n2, n3)', settings: { leaseTtlMs: 1000 } };
 
-/** The row that n1 writes by that decision is flushed for longer than `shortLease`. */
+/** The cluster state that n1 writes after `decision` takes longer to flush than `shortLease`. */
 function outlastsOwnVote(stage: Stage, decision: ReasonCode): void {
   const server = stage.server('n1');
   stage.at('n1', decision, () => {
     server.diskMs = 1500;
   });
-  stage.until('the row is being flushed', () => server.diskMs === 1500 && server.committing !== null);
+  stage.until(
+    'the cluster state is being flushed',
+    () => server.diskMs === 1500 && server.committing !== null,
+  );
   server.diskMs = 0;
   stage.run(10_000);
 }
 
 function waitsForAnswer(file: string, test: string, shows: RegExp): Without {
   return {
-    rule: 'what was asked on a session that has ended is not waited for',
+    rule: 'a worker does not wait for an answer on a session that has ended',
     replacements: one(file, test, 'false'),
     shows,
   };
@@ -37,8 +42,8 @@ function waitsForAnswer(file: string, test: string, shows: RegExp): Without {
 
 export const lateCommits: readonly Scenario[] = [
   {
-    name: 'I5 the row that leaves degraded is flushed long after its session ended',
-    why: 'what the next session reads is the row before: by that one nobody has to wait',
+    name: 'I5 the cluster state that ends degraded mode is flushed long after its session ended',
+    why: 'the next session reads the previous cluster state, by which no commit has to wait',
     setting: { nodes: 5, witnesses: 2, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       degrade(stage);
@@ -47,23 +52,23 @@ export const lateCommits: readonly Scenario[] = [
         server.diskMs = 9000;
       });
       comesBack(stage, 'n3');
-      stage.until('the row is being flushed', () => server.committing !== null);
+      stage.until('the cluster state is being flushed', () => server.committing !== null);
       server.diskMs = 0;
-      // The member is there, and gets nothing that would tell it of a commit.
+      // The member is connected, but receives no further commit.
       stage.stallStream('n3');
       writeOften(stage, 'n1', 12_000);
       stage.powerOff('n1');
       stage.run(30_000);
     },
     without: {
-      rule: 'a master changes nothing before it has its own vote again',
+      rule: 'a master changes nothing before it has its local vote again',
       replacements: one('core/roles/master.js', 'if (votersOf(k).length > 1 && !knowsOwnRow(k)', 'if (false'),
       shows: /^S[24]: /,
     },
   },
   {
-    name: 'I25 an application that notifies writes on a server that is just promoted',
-    why: 'its commit waits under hold, and whoever else notifies waits behind it: the row of the epoch must not',
+    name: 'I25 an application that uses NOTIFY writes on a server that was just promoted',
+    why: 'its commit waits under the hold and blocks every other NOTIFY, but the new epoch must still be written',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       for (const { server } of stage.cluster.hosts) server.clientsNotify = true;
@@ -74,8 +79,8 @@ export const lateCommits: readonly Scenario[] = [
     without: alwaysNotifies,
   },
   {
-    name: 'I16 an application that notifies waits for the last standby, which is gone',
-    why: 'its commit goes on when the registry says degraded, and that must not wait for it',
+    name: 'I16 a commit that uses NOTIFY waits for the last standby, which is gone',
+    why: 'the commit returns once the cluster state says degraded, so that write must not wait for it',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       for (const { server } of stage.cluster.hosts) server.clientsNotify = true;
@@ -87,8 +92,8 @@ export const lateCommits: readonly Scenario[] = [
     without: alwaysNotifies,
   },
   {
-    name: 'I25 the own vote runs out while the row of a change is flushed, and the others keep the lease',
-    why: 'the worker ends that session itself, nobody answers what was asked on it, and commits are held',
+    name: 'I25 the local vote expires while a sync change is flushed, and the other votes keep the lease',
+    why: 'the worker ends that session itself, so its request gets no answer while commits are held',
     setting: shortLease,
     play(stage) {
       stage.configureStandbyNames('ANY 2 (n2, n3)');
@@ -102,8 +107,8 @@ export const lateCommits: readonly Scenario[] = [
     ),
   },
   {
-    name: 'I25 the same with the row of a switchover',
-    why: 'its request would stay open, and no other one is taken meanwhile',
+    name: 'I25 the local vote expires while the cluster state of a switchover is flushed',
+    why: 'the request would stay open and block every other request',
     setting: shortLease,
     play(stage) {
       askSwitchover(stage, 'n2');
@@ -117,8 +122,8 @@ export const lateCommits: readonly Scenario[] = [
     ),
   },
   {
-    name: 'I25 the same with the row that removes a voter',
-    why: 'the next one has to be removed all the same',
+    name: 'I25 the local vote expires while the removal of a voter is flushed',
+    why: 'the next voter must still be removed',
     setting: { ...shortLease, nodes: 5 },
     play(stage) {
       removeNodes(stage, 'n4', 'n5');

@@ -1,4 +1,7 @@
-/** What an election may believe: positions (A3), who follows (A5, A7, B13), the registry it judges by (A6). */
+/**
+ * The evidence that an election may trust: WAL positions (A3), which nodes are re-pointed (A5, A7, B13), and
+ * the cluster state (A6).
+ */
 import type { Replacement } from '../../mutations/mutated-core.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -18,7 +21,7 @@ const frozenWhenPointed: readonly Replacement[] = one(
   'obs.ballot === epoch',
 );
 
-/** That standby accepts connections long before it has read its own WAL, and shows less than it has. */
+/** The standby accepts connections long before it has read its own WAL, and reports less than it has. */
 function bootsReadingFor(stage: Stage, name: string, ms: number, shown: number): void {
   const server = stage.server(name);
   server.readsWalMs = ms;
@@ -28,7 +31,10 @@ function bootsReadingFor(stage: Stage, name: string, ms: number, shown: number):
   stage.host(name).startWorker();
 }
 
-/** n1 hangs with all its processes, and only its worker is gone for good; the server goes on when it is told to. */
+/**
+ * All processes of the server hang, and its worker and guard are gone for good. The server continues when it
+ * is thawed.
+ */
 function hangs(stage: Stage, name: string): void {
   stage.server(name).freeze();
   killWorkerAndGuard(stage.host(name));
@@ -36,8 +42,8 @@ function hangs(stage: Stage, name: string): void {
 
 export const rePointing: readonly Scenario[] = [
   {
-    name: 'A3 after a power cut the member that alone has a commit shows less than it has',
-    why: 'a restarted standby has no receive position, and replay says where replay is, not where the disk is',
+    name: 'A3 after a power cut the only member with a commit reports less WAL than it has',
+    why: 'a restarted standby has no receive position, and its replay position is behind what is on disk',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       for (const name of ['n2', 'n4', 'n5']) stage.stallStream(name);
@@ -53,14 +59,14 @@ export const rePointing: readonly Scenario[] = [
       stage.expect('the commit is there', stage.has('n2', commit));
     },
     without: {
-      rule: 'what a standby shows before it has read its own WAL counts for nothing, and only a running receiver is frozen',
+      rule: "a standby's position counts only after it has read its own WAL, and only a running receiver counts as re-pointed",
       replacements: [...readToEndIgnored, ...frozenWhenPointed],
       shows: /^(S2|S3): |becomes master/,
     },
   },
   {
-    name: 'A3 the same with sync off: an established row would be forgotten',
-    why: 'without a synchronous set nothing but the comparison of logs keeps what a majority has',
+    name: 'A3 sync off: after a power cut the only standby with an established cluster state reports less WAL than it has',
+    why: 'without a synchronous set, only the comparison of logs preserves what a majority has',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       stage.cut('n2', ['n1', 'n3']);
@@ -76,22 +82,22 @@ export const rePointing: readonly Scenario[] = [
       stage.writeAll();
       stage.neverMaster(['n2', 'n3'], 75_000);
       stage.untilMaster('n2');
-      stage.expect('the row is there', stage.row('n2').version >= version);
+      stage.expect('the cluster state is there', stage.row('n2').version >= version);
     },
     without: {
-      rule: 'what a standby shows before it has read its own WAL counts for nothing',
+      rule: "a standby's position counts only after it has read its own WAL",
       replacements: readToEndIgnored,
       shows: /^S3: |becomes master/,
     },
   },
   {
-    name: 'A5 a node counted as frozen is pointed back while the candidate is held up',
+    name: 'A5 a re-pointed node is pointed back at the old master while the candidate hangs',
     why: 'a statement of an old decision may run at any time on a session that does not hold the vote',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', settings: { fencingCommand: true } },
     play(stage) {
       stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
       killWorkerAndGuard(stage.host('n1'));
-      // n2's worker stands still between the count and pg_promote; meanwhile the late statement runs on n3.
+      // The worker of n2 hangs between its check and pg_promote. Meanwhile the late statement runs on n3.
       stage.at('n2', 'nodes-frozen', () => {
         stage.host('n2').stallWorker();
         stage.heal('n1', 'n3');
@@ -111,7 +117,7 @@ export const rePointing: readonly Scenario[] = [
       stage.expect('the commit is there', stage.has(master, commit));
     },
     without: {
-      rule: 'what was frozen is seen so once more before pg_promote, on the sessions held since',
+      rule: 're-pointed nodes are checked again before pg_promote, on the sessions held since',
       replacements: one(
         'core/election/promotion.js',
         'if (!e.frozen.has(voter.name)) {',
@@ -121,14 +127,14 @@ export const rePointing: readonly Scenario[] = [
     },
   },
   {
-    name: 'A6 k was lowered, and the candidate has the row but has not replayed it',
+    name: 'A6 k was lowered, and the candidate has received that cluster state but not replayed it',
     why: 'every SQL read shows the replayed state, not what was received',
     setting: { nodes: 5, names: 'ANY 2 (n2, n3)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const late = ['n2', 'n4', 'n5'];
       for (const name of late) {
         stage.server(name).replayDelayMs = 60_000;
-        // A worker that saw the new row on the master would know better.
+        // A worker that saw the new cluster state on the master would know the new k.
         stage.host(name).killWorker();
       }
       stage.configureStandbyNames('ANY 1 (n2, n3)');
@@ -159,7 +165,7 @@ export const rePointing: readonly Scenario[] = [
     },
   },
   {
-    name: 'A7 blocked replay keeps the old stream, and it acknowledges',
+    name: 'A7 blocked replay keeps the old stream alive, so the old master still acknowledges',
     why: 'a changed primary_conninfo takes effect when the startup process next needs WAL, not before',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
     play(stage) {
@@ -179,14 +185,14 @@ export const rePointing: readonly Scenario[] = [
       stage.expect('the commit is there', stage.has(master, commit));
     },
     without: {
-      rule: 'frozen is a receiver that streams from the candidate, seen on the session of the vote',
+      rule: 'a node counts as re-pointed when the session of its vote shows it streaming from the candidate',
       replacements: frozenWhenPointed,
       shows: /^S2: |the commit is there/,
     },
   },
   {
-    name: 'B13 primary_conninfo on the command line of a node beats what the candidate writes',
-    why: 'ALTER SYSTEM succeeds and changes nothing: only the running receiver tells',
+    name: "B13 primary_conninfo on a node's command line overrides what the candidate writes",
+    why: 'ALTER SYSTEM succeeds without effect, and only the running WAL receiver shows that',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       const { server } = stage.host('n3');
@@ -198,7 +204,7 @@ export const rePointing: readonly Scenario[] = [
       stage.expectDecided('votes-held');
       stage.expectDecided('election-aborted');
       stage.expectNotDecided('promoting');
-      // The operator starts it without.
+      // The operator restarts the server without that option.
       server.alterSystem = alterSystem;
       stage.untilAnyMaster(['n2', 'n3']);
     },

@@ -1,4 +1,7 @@
-/** A witness is replaced while a node is away, and its row is deleted as `del-witness` advises: for that node it is a voter still (I14, I23). */
+/**
+ * A witness is replaced while a node is away, and its cluster state is deleted as `del-witness` advises. That
+ * node still takes it for a voter (I14, I23).
+ */
 import type { Voter } from '../../../../src/core/model/types.js';
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -7,12 +10,12 @@ import { changeNodes, removeNode, writesOn } from '../steps/cluster.js';
 const setting = { nodes: 2, witnesses: 2, names: 'ANY 1 (n1, n2)' };
 
 const without: Without = {
-  rule: 'a witness without a row is of no majority',
+  rule: 'a witness without a cluster state counts towards no majority',
   replacements: one('core/election/freeze.js', 'e.lossAccepted || remembers(k, voter)', 'true'),
   shows: /^S[123]: /,
 };
 
-/** Two nodes and w1. Gives w2, to be added later. */
+/** Leaves two nodes and w1. Returns w2, to be added later. */
 function withOneWitness(stage: Stage): readonly Voter[] {
   const spare = stage.row('n1').nodes.filter(({ name }) => name === 'w2');
   removeNode(stage, 'w2');
@@ -27,15 +30,15 @@ function replaceWitness(stage: Stage, master: string, spare: readonly Voter[]): 
   removeNode(stage, 'w1', master);
   stage.until('w1 votes no more', () => !votes('w1'));
   stage.run(20_000);
-  stage.say('the row on w1 is deleted');
+  stage.say('the cluster state on w1 is deleted');
   stage.server('w1').kept.clear();
   stage.writeThrough(master);
 }
 
 export const replacedWitness: readonly Scenario[] = [
   {
-    name: 'I14 a standby comes back when the master is lost, and finds the witness of before without its row',
-    why: 'that row was all that told it of the new voters, and that the master went on alone',
+    name: 'I14 a standby comes back after the master is lost, and finds the former witness without a cluster state',
+    why: 'only that cluster state could tell it of the new voters, and that the master went on alone',
     setting,
     play(stage) {
       const spare = withOneWitness(stage);
@@ -50,8 +53,8 @@ export const replacedWitness: readonly Scenario[] = [
     without,
   },
   {
-    name: 'I14 the master of before comes back, reaches only the witness of before, and that has no row',
-    why: 'that row was all that told it of the next master',
+    name: 'I14 the old master comes back and reaches only the former witness, which has no cluster state',
+    why: 'only that cluster state could tell it of the next master',
     setting,
     play(stage) {
       const spare = withOneWitness(stage);

@@ -1,4 +1,4 @@
-/** Voters of before that have no row any more, and a master that still goes by them (I14). */
+/** Former voters have no cluster state any more, and an old master still counts on them (I14). */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -8,7 +8,7 @@ import { killWorkerAndGuard } from '../steps/guards.js';
 const votes = (stage: Stage, master: string, name: string) =>
   stage.row(master).voters.some((voter) => voter.name === name);
 
-/** Its people keep it as a server of its own, without pgkeeper. */
+/** The operator keeps `name` as a standalone server, without pgkeeper. */
 function leavesForGood(stage: Stage, name: string): void {
   const host = stage.host(name);
   const { server } = host;
@@ -23,15 +23,15 @@ function leavesForGood(stage: Stage, name: string): void {
 
 export const votersWithoutState: readonly Scenario[] = [
   {
-    name: 'I14 the master of before comes back when all its voters were replaced, and none of them has a row',
-    why: 'with all votes and nothing newer it would keep its epoch',
+    name: 'I14 an old master comes back after all its voters were replaced and have dropped the cluster state',
+    why: 'it gets all votes and sees nothing newer, so it would keep its epoch',
     setting: { nodes: 4, witnesses: 2, names: 'ANY 1 (n1, n2, n3, n4)' },
     play(stage) {
       const spare = stage.row('n1').nodes.filter(({ name }) => ['n3', 'n4', 'w2'].includes(name));
       removeNodes(stage, 'n3', 'n4', 'w2');
       stage.host('n1').hint();
       stage.run(20_000);
-      // Its last row, which nobody gets, is a degraded one: there is no promise to be seen.
+      // The last cluster state of n1 is degraded and reaches nobody, so n1 has no promise to verify.
       onWrite(
         stage,
         'n1',
@@ -62,14 +62,14 @@ export const votersWithoutState: readonly Scenario[] = [
       stage.run(15_000);
       stage.bootServerFirst('n1');
       writesOn(stage, ['n1', 'n3'], 90_000, undefined, 500);
-      // The judge of the end knows one writable server only.
+      // The final check allows only one writable server.
       const n2 = stage.server('n2');
       n2.crash('kill -9');
       Reflect.deleteProperty(n2, 'row');
       n2.standbySignal = true;
     },
     without: {
-      rule: 'an epoch is kept only where every voter has a row',
+      rule: 'an epoch is kept only where every voter has a cluster state',
       replacements: one('core/election/freeze.js', 'held.every((voter) => tellsOfEpochs(k, voter))', 'true'),
       shows: /^S[123]: /,
     },

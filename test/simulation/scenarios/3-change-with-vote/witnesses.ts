@@ -1,4 +1,7 @@
-/** Schedules that need voters without data: a row without the WAL before it (A1), and a witness that is not the one that was added (A13). */
+/**
+ * Scenarios with witnesses, which store a cluster state without the WAL before it (A1), and may be replaced
+ * by another server (A13).
+ */
 
 import { addWitness } from '../../faults/operators.js';
 import { startWitness } from '../../faults/witness-faults.js';
@@ -7,7 +10,10 @@ import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { type Commit, stallDisk } from '../steps/streams.js';
 
-/** Its standby was promoted: no lock, an old birth, another timeline, and the rows that had `arrived` there. */
+/**
+ * The witness's standby is promoted. It has no lock, an old start time, another timeline, and the cluster
+ * states that had `arrived`.
+ */
 function failsOver(stage: Stage, name: string, arrived = [...stage.server(name).kept]): void {
   const server = stage.server(name);
   server.crash('its standby takes over');
@@ -18,7 +24,7 @@ function failsOver(stage: Stage, name: string, arrived = [...stage.server(name).
   server.bornAt -= 3_600_000;
 }
 
-/** The other node is stopped, the master writes on beside the witness and dies, the other one comes back. */
+/** n2 is stopped. The master goes on writing with the witness's vote, and dies. Then n2 comes back. */
 function goesOnAlone(stage: Stage): Commit {
   stage.host('n2').stopWorker();
   stage.server('n2').stop(() => undefined);
@@ -40,8 +46,8 @@ const anyServer: readonly Replacement[] = one(
 
 export const witnesses: readonly Scenario[] = [
   {
-    name: 'A1 the new epoch names a member that has not received what was acknowledged before',
-    why: 'the next candidate believes the row that the witnesses keep',
+    name: 'A1 the new epoch names a member that has not received the commits acknowledged before',
+    why: 'the next candidate believes the cluster state that the witnesses keep',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const goesOn = stallDisk(stage.server('n3'));
@@ -50,14 +56,14 @@ export const witnesses: readonly Scenario[] = [
       stage.untilDecision('n2', 'promoted');
       stage.run(500);
       stage.powerOff('n2');
-      // What had come to n3 and was not flushed is lost with its server.
+      // WAL that n3 received but did not flush is lost with its server.
       stage.server('n3').crash('kill -9');
       goesOn();
       stage.neverMaster(['n3'], 30_000);
       stage.untilBlockedOn('n3', 'n2');
     },
     without: {
-      rule: 'the row of an epoch is established when the members it names have flushed it, and only then told to witnesses',
+      rule: 'an epoch is established, and sent to the witnesses, only when its members of R have flushed it',
       replacements: [
         ...one('core/election/new-epoch.js', 'if (isKept)\n        tellWitnesses', 'tellWitnesses'),
         ...one(
@@ -70,7 +76,7 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'A13 a witness fails over without the row that says degraded',
+    name: 'A13 a witness fails over without the cluster state that says degraded',
     why: 'the other node finds a majority that still reads "on"',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
@@ -93,13 +99,13 @@ export const witnesses: readonly Scenario[] = [
       addWitness(stage.cluster, 0);
     },
     without: {
-      rule: 'a witness is one server: on any other the vote is void',
+      rule: "a witness's vote counts only on the server that was registered",
       replacements: anyServer,
       shows: /^S[23]: |becomes master/,
     },
   },
   {
-    name: 'A13 a witness fails over and has no locks, with sync off',
+    name: 'A13 sync off: a witness fails over and loses its locks',
     why: 'its new server is not young, and the master counts on the vote until lease_ttl',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
@@ -116,14 +122,14 @@ export const witnesses: readonly Scenario[] = [
       addWitness(stage.cluster, 0);
     },
     without: {
-      rule: 'a witness is one server: on any other the vote is void',
+      rule: "a witness's vote counts only on the server that was registered",
       replacements: anyServer,
       shows: /^S[13]: |witness-changed/,
     },
   },
   {
-    name: 'I14 the witness alone has the row that says degraded',
-    why: 'the other node reads "on" in its own WAL, and has not what was acknowledged since',
+    name: 'I14 the witness alone has the cluster state that says degraded',
+    why: 'the other node reads "on" in its own WAL, and lacks the commits acknowledged since',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const commit = goesOnAlone(stage);
@@ -135,7 +141,7 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I14 with sync off the witness has a row that the other node lacks',
+    name: 'I14 with sync off the witness has a cluster state that the other node lacks',
     why: 'the master went on without it, nobody knows how far',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
@@ -148,7 +154,7 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I14 without sync the master dies after a change of its row, which the other node has not received yet',
+    name: 'I14 sync off: the master dies after a change of the cluster state that the other node has not received',
     why: 'that is no reason to wait for the master: it had not gone on without that node',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
@@ -162,14 +168,14 @@ export const witnesses: readonly Scenario[] = [
       stage.untilDecision('n2', 'master-ready');
     },
     without: {
-      rule: 'with sync off the witness gets a row after the nodes that stream',
+      rule: 'with sync off the witness gets a cluster state after the nodes that stream',
       replacements: one('core/roles/master.js', ' && mayWitnessesHave(k, m)', ''),
       shows: /not in \d+ ms: n2 decides master-ready/,
     },
   },
   {
     name: 'I14 the master dies as sync is switched off, and the other node has not received that yet',
-    why: 'it has all that was acknowledged, and is no node that was given up',
+    why: 'that node has every acknowledged commit, and the master had not given it up',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const goesOn = stallDisk(stage.server('n2'));
@@ -182,7 +188,7 @@ export const witnesses: readonly Scenario[] = [
       stage.untilDecision('n2', 'master-ready');
     },
     without: {
-      rule: 'the witness gets the row that switches sync off after the nodes that stream',
+      rule: 'the witness gets the cluster state that switches sync off after the streaming nodes',
       replacements: one(
         'core/replication/sync-change.js',
         'if (mayBeKept(k, change, change.lsn))',
@@ -199,7 +205,7 @@ export const witnesses: readonly Scenario[] = [
       stage.powerOff('n3');
       const commit = stage.writeThrough('n1');
       stage.expectOn(commit, ['n1', 'n2']);
-      // What counts is the file of whoever is promoted.
+      // The file of the node that is promoted decides.
       const { server } = stage.host('n2');
       server.alterSystem({ userNames: 'ANY 1 (n3)' });
       server.reload();
@@ -215,25 +221,25 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I15 the worker of a new master dies before what its row promises holds, and the next one has all votes',
-    why: 'with all votes it keeps its epoch, and its witnesses would be told a row that nobody has proven',
+    name: 'I15 the worker of a new master dies before its promise is verified, and the next worker gets all votes',
+    why: 'with all votes it keeps its epoch, and would send the witnesses a promise that was never verified',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const { epoch } = stage.row('n1');
       const goesOn = stallDisk(stage.server('n3'));
       const commit = stage.writeThrough('n1');
       stage.expectOn(commit, ['n1', 'n2']);
-      // It does not stand as well if n1 takes long to give the votes back.
+      // Keeps n3 from standing too if n1 is slow to release the votes.
       stage.host('n3').stallWorker();
       stage.server('n1').crash('kill -9');
       stage.untilDecision('n2', 'promoted');
       stage.host('n3').resumeWorker();
       stage.cut('n1', 'n2');
-      stage.until('n2 has its row', () => stage.row('n2').epoch > epoch);
+      stage.until('n2 has its cluster state', () => stage.row('n2').epoch > epoch);
       stage.host('n2').killWorker();
       stage.until('n1 is a standby', () => stage.server('n1').life === 'up');
       stage.host('n1').killWorker();
-      // A voter gives its vote when it is lease_ttl old.
+      // A voter gives its vote once it is lease_ttl old.
       stage.run(10_500);
       stage.heal('n1', 'n2');
       stage.host('n2').startWorker();
@@ -248,8 +254,8 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I1 the only witness of two nodes is replaced, and they lose each other meanwhile',
-    why: 'two nodes for a moment are no two nodes alone: none of them is a majority',
+    name: 'I1 the only witness of two nodes is replaced, and the nodes are cut off from each other meanwhile',
+    why: 'a cluster that briefly has two voters is no two-node cluster, so neither node is a majority',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       stage.writeAll();
@@ -265,8 +271,8 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 of three witnesses two answer no more as they were, and all three are added anew, the good one first',
-    why: 'without the good one nobody would be a majority, and the other two can go at once',
+    name: 'I23 two of three witnesses have failed over, and all three are added again, the intact one first',
+    why: 'no majority exists without the intact witness, but the other two can be removed at once',
     setting: { nodes: 2, witnesses: 3, names: '' },
     play(stage) {
       for (const name of ['w2', 'w3']) failsOver(stage, name);
@@ -279,8 +285,8 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the only witness is far away',
-    why: 'a vote takes several round trips, and more time than a whole round of votes where all are near',
+    name: 'I25 the only witness has a high latency',
+    why: 'its vote takes several round trips, which is longer than a whole round of votes among nearby voters',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const { network, hosts, witnesses } = stage.cluster;
@@ -300,8 +306,8 @@ export const witnesses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 a witness is added anew while the other node has just been cut off',
-    why: 'that node shows as streaming for a while, and without the change it could be elected by the witness that left',
+    name: 'I23 a witness is added again just after the other node was cut off',
+    why: 'that node shows as streaming for a while, and without the change the former witness could elect it',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.cut('n1', 'n2');
@@ -312,7 +318,7 @@ export const witnesses: readonly Scenario[] = [
       stage.untilDecision('n1', 'voter-removed');
     },
     without: {
-      rule: 'who is counted for a new set of voters has flushed the present row',
+      rule: 'a node counts for a new set of voters only when it has flushed the current cluster state',
       replacements: one(
         'core/replication/membership.js',
         'return flushedBy(k, m.pending?.lsn ?? m.establishedLsn).has(voter.name);',

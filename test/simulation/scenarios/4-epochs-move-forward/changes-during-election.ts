@@ -1,18 +1,21 @@
-/** What gets old while an election waits: a loss that was accepted (decision (o)), and what fencing_command did for the election before. */
+/**
+ * What becomes outdated while an election waits: an accepted data loss, or the result of an earlier
+ * fencing_command (I6, I21).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { acceptsNoSessions, writesOn } from '../steps/cluster.js';
 import { acceptsAnyLoss } from './forced-failovers.js';
 
-/** n2 has given the others up, and waits for the lease of n1 when the cut ends. */
+/** n2 has given up the other nodes, and is waiting for the lease of n1 when the partition heals. */
 function healsInElection(stage: Stage): void {
   acceptsAnyLoss(stage, ['S1', 'S2']);
   stage.isolate('n2');
   stage.run(5000);
   stage.server('n2').operatorWord = true;
   stage.untilDecision('n2', 'election-outwaits');
-  // Else the worker of n1 would tell of itself there.
+  // Otherwise the worker of n1 would show up on n2.
   acceptsNoSessions(stage, 'n2', ['n2']);
   stage.heal('n2');
   const commit = stage.writeThrough('n1');
@@ -25,7 +28,7 @@ function healsInElection(stage: Stage): void {
 
 export const changesDuringElection: readonly Scenario[] = [
   {
-    name: 'I6 a loss is accepted, and that standby streams from the master again while its election waits',
+    name: 'I6 a standby with accepted data loss streams from the master again while its election waits',
     why: 'it would be promoted beside a healthy master that its own WAL receiver hears',
     setting: { nodes: 3, names: 'ANY 1 (n1, n3)' },
     play: healsInElection,
@@ -36,13 +39,13 @@ export const changesDuringElection: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 the same with two nodes and a witness',
+    name: 'I6 with two nodes and a witness, a standby with accepted data loss streams from the master again during its election',
     why: 'the master has gone on degraded',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play: healsInElection,
   },
   {
-    name: 'I21 fencing_command of an election that was given up ends well during the next one, whose own fails',
+    name: 'I21 fencing_command of an abandoned election succeeds during the next election, whose own command fails',
     why: 'the old master may have been switched on again in between, or be another node by now',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'], settings: { fencingCommand: true } },
     play(stage) {

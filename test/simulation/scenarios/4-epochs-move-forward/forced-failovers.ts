@@ -1,4 +1,4 @@
-/** `pgkeeper failover --accept-data-loss`: what an operator's word may give up, and what not. */
+/** What `pgkeeper failover --accept-data-loss` and manual promotions may give up, and what they may not. */
 
 import { withMaintenance } from '../../model/planned-work.js';
 import { forkUnknown } from '../6-no-lost-commit/manual-promotions.js';
@@ -14,7 +14,10 @@ function takeBack(stage: Stage, ...names: readonly string[]): void {
   for (const name of names) stage.server(name).operatorWord = null;
 }
 
-/** What is lost or overtaken is what they accept: only the given rules are judged, until the judge is called back. */
+/**
+ * The operator accepts lost or overtaken commits, so only the `judged` checkers report. The returned function
+ * turns the others on again.
+ */
 export function acceptsAnyLoss(stage: Stage, judged: readonly string[] = ['S1']): () => void {
   const { watcher } = stage.cluster;
   const violate = watcher.violate.bind(watcher);
@@ -29,7 +32,7 @@ export function acceptsAnyLoss(stage: Stage, judged: readonly string[] = ['S1'])
 export const forcedFailovers: readonly Scenario[] = [
   {
     name: 'I6 an operator accepts the loss of voters that were cut off a moment ago',
-    why: 'a master among them may hold its lease; given up is only who was silent for T',
+    why: 'one of those voters may be a master with a lease, so only voters that were silent for T are given up',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.writeAll();
@@ -43,8 +46,8 @@ export const forcedFailovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 two operators accept the loss at once, on the two nodes that are left',
-    why: 'each of them may count both: the majority of two is two, whatever quorum says',
+    name: 'I6 two operators accept data loss at once, on the two nodes that are left',
+    why: 'each node may count both voters, and a majority of two is two whatever quorum is set to',
     setting: { nodes: 5, names: '' },
     play(stage) {
       const left = ['n4', 'n5'];
@@ -70,15 +73,15 @@ export const forcedFailovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'no standby has a priority above 0, and an operator names one when the master is lost',
-    why: 'priority keeps a node from standing by itself; nothing is lost by its being named',
+    name: 'every standby has priority 0, and an operator names one of them when the master is lost',
+    why: 'priority 0 only keeps a node from standing by itself, and naming it loses nothing',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
     play(stage) {
       const commit = stage.writeThrough('n1');
       stage.powerOff('n1');
       stage.neverMaster(['n2', 'n3'], 40_000);
       stage.expectDecided('election-aborted', 'n2');
-      // Without any loss accepted.
+      // A failover request that accepts no data loss.
       stage.server('n2').operatorWord = false;
       stage.untilMaster('n2');
       stage.expect('the commit is there', stage.has('n2', commit));
@@ -86,14 +89,14 @@ export const forcedFailovers: readonly Scenario[] = [
       stage.writeThrough('n2');
     },
     without: {
-      rule: "an operator's word passes over the ranking, in which priority 0 has no place",
+      rule: 'a failover request bypasses the ranking, which leaves out priority 0',
       replacements: one('core/election/candidacy.js', '!e.byOperator && !goesFirst', '!goesFirst'),
       shows: /n2 is master/,
     },
   },
   {
-    name: 'I21 an operator accepts the loss while a majority is there, and the old master still acknowledges',
-    why: 'the restriction that makes it safe not to wait for the lease of a synchronous master is waived by that word',
+    name: 'I21 an operator accepts data loss while a majority is present and the old master still acknowledges',
+    why: 'the request waives the check that makes it safe not to wait for the lease of a synchronous master',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       acceptsAnyLoss(stage);
@@ -105,7 +108,7 @@ export const forcedFailovers: readonly Scenario[] = [
       stage.run(30_000);
     },
     without: {
-      rule: 'whoever accepts the loss waits for the lease of the old master, with sync in effect too',
+      rule: 'a candidate that accepts data loss waits for the old lease, even with sync on',
       replacements: one(
         'core/election/voting.js',
         'registry.syncNeeded > 0 && !e.lossAccepted',
@@ -115,8 +118,8 @@ export const forcedFailovers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I7 an operator gives up the larger half, which comes back while it is cut off',
-    why: 'it is a majority of the old cluster and fights for epochs of its own; when both see each other one has to end',
+    name: 'I7 an operator gives up the larger half of the cluster, which comes back behind a partition',
+    why: 'that half is a majority of the old cluster and starts its own epochs, so one master must yield when they meet',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       const judge = acceptsAnyLoss(stage, []);
@@ -142,14 +145,14 @@ export const forcedFailovers: readonly Scenario[] = [
       stage.expect('one of them takes writes', writable.length === 1);
     },
     without: {
-      rule: 'an epoch by an operator’s word is far above those of the voters that were given up',
+      rule: 'a forced epoch is far above the epochs of the voters that were given up',
       replacements: one('core/election/freeze.js', 'isForced(k) ? epochsOfTheLost : 1', '1'),
       shows: /one of them takes writes/,
     },
   },
   {
-    name: 'I13 a standby that lags is promoted in psql after the master died',
-    why: 'no election proved anything before that: it is no promotion that was cut off, and who has more is no standby of it',
+    name: 'I13 a lagging standby is promoted in psql after the master died',
+    why: 'no election checked that promotion, so a node with more WAL must not be treated as its standby',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       for (const { server } of stage.cluster.hosts) server.seemsToStream = true;
@@ -165,14 +168,14 @@ export const forcedFailovers: readonly Scenario[] = [
       stage.run(90_000);
     },
     without: {
-      rule: 'who follows a promotion without a row is seen on the side of the candidate, too',
+      rule: 'a node counts as following an unrecorded promotion only if the candidate sees it follow',
       replacements: [...one('core/election/freeze.js', '!isKnownToFollow(k, name)', 'false'), ...forkUnknown],
       shows: /S2/,
     },
   },
   {
     name: 'I25 a standby in maintenance was once promoted in psql, and the master dies later',
-    why: 'it may not lead, and what it has is less than the others have',
+    why: 'that standby may not lead, and it has less WAL than the others',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       const row = stage.row('n1');
@@ -189,14 +192,14 @@ export const forcedFailovers: readonly Scenario[] = [
       mustServe(stage, 120_000);
     },
     without: {
-      rule: 'a shorter log that no election fought for is not ahead',
+      rule: 'a shorter log that no election created is not ahead',
       replacements: one('core/election/overtaken.js', 'isLostPromotion(theirs, ours)', 'false'),
       shows: /L1/,
     },
   },
   {
-    name: 'I17 the former master is up as a standby, and is promoted in psql before anybody is elected',
-    why: 'it has all votes and sees nothing newer, but no row tells of its timeline',
+    name: 'I17 the former master runs as a standby, and is promoted in psql before any node is elected',
+    why: 'it gets all votes and sees nothing newer, but no cluster state records its timeline',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
     play(stage) {
       const { server } = stage.host('n1');
@@ -209,12 +212,12 @@ export const forcedFailovers: readonly Scenario[] = [
       stage.host('n1').startWorker();
       stage.untilMaster('n1');
       stage.writeThrough('n1');
-      // Nobody is brought back from a master without such a row.
+      // No node can rejoin from a master whose timeline is unrecorded.
       stage.server('n3').recovery.requestPromotion();
       stage.untilDecision('n3', 'rejoined');
     },
     without: {
-      rule: 'a claim on a timeline without a row does not keep its epoch',
+      rule: 'a claim on an unrecorded timeline does not keep its epoch',
       replacements: one('core/election/freeze.js', '!hasUnrecordedPromotion(ours) &&', ''),
       shows: /^L1: /,
     },

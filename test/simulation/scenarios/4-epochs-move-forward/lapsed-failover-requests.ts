@@ -1,4 +1,7 @@
-/** An accepted loss that counts no more, where the master is out of sight or fencing_command comes first (decision (o)). */
+/**
+ * An accepted data loss lapses although the master is not directly visible, or is cancelled before
+ * fencing_command runs (I6).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import { writesOn } from '../steps/cluster.js';
@@ -8,8 +11,8 @@ const names = 'ANY 1 (n1, n2, n3)';
 
 export const lapsedFailoverRequests: readonly Scenario[] = [
   {
-    name: 'I6 a loss is accepted, the master is back in time for a peer only, and that standby is cut off much later',
-    why: 'the peer has shown all the while that it streams from that master',
+    name: 'I6 data loss is accepted, only a peer sees the master again, and the standby is cut off much later',
+    why: 'the peer has shown all the time that it streams from that master',
     setting: { nodes: 3, names },
     play(stage) {
       stage.cut('n2', ['n1', 'n3']);
@@ -31,8 +34,8 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 a loss is accepted, the others are back with a new epoch, while the worker of that standby stands still',
-    why: 'who was not tried was not silent, and nobody has given up what that epoch acknowledges',
+    name: "I6 data loss is accepted, and the other nodes start a new epoch while the standby's worker hangs",
+    why: 'a voter that was not polled was not silent, and no operator has given up the commits of that epoch',
     setting: { nodes: 3, names },
     play(stage) {
       stage.powerOff('n1', 'n3');
@@ -62,8 +65,8 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 an operator takes the word back before fencing_command has run',
-    why: 'it would end a healthy master for an election that is given up right after',
+    name: 'I6 an operator cancels the failover request before fencing_command has run',
+    why: 'the command would stop a healthy master for an election that is abandoned right after',
     setting: { nodes: 3, names, settings: { fencingCommand: true } },
     play(stage) {
       stage.isolate('n2');
@@ -76,7 +79,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
       stage.expectNotDecided('command-failed', 'n2');
     },
     without: {
-      rule: 'the word is read once more before fencing_command',
+      rule: 'the failover request is read again before fencing_command',
       replacements: one(
         'core/election/promotion.js',
         'k.fencingRuns || awaitsFailoverRequest(k, turn, e)',

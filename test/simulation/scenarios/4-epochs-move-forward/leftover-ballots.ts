@@ -1,4 +1,4 @@
-/** Ballots that are left over from elections before, and what they could hide or be hidden by (I1, I7, I17). */
+/** Ballots left over from earlier elections can hide newer ballots, or be hidden by them (I1, I7, I17). */
 import { ballotOf, ballotText } from '../../../../src/core/history/ballot.js';
 import { rowBelowBallot } from '../../mutations/mutation.js';
 import { one, type Scenario } from '../scenario.js';
@@ -12,7 +12,7 @@ import {
 } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
-/** As an election leaves a node, where it got no further. */
+/** Points `name` at `source` with that ballot, as an unfinished election leaves it. */
 function leftBehind(stage: Stage, name: string, source: string, ballot: number): void {
   const server = stage.server(name);
   server.alterSystem({
@@ -23,8 +23,8 @@ function leftBehind(stage: Stage, name: string, source: string, ballot: number):
 
 export const leftoverBallots: readonly Scenario[] = [
   {
-    name: 'I1 one ballot is known to be left over when the master meets that of a promotion',
-    why: 'the looks that have cleared the first one are older than the second',
+    name: 'I1 the master has dismissed one leftover ballot when it meets the ballot of a real promotion',
+    why: 'the polls that cleared the first ballot are older than the second ballot',
     setting: { nodes: 5, names: 'ANY 1 (n1, n3, n4, n5)', neverMaster: ['n2', 'n4', 'n5'] },
     play(stage) {
       leftBehind(stage, 'n2', 'n1', 2);
@@ -43,18 +43,18 @@ export const leftoverBallots: readonly Scenario[] = [
       stage.untilMaster('n3', 200_000);
     },
     without: {
-      rule: 'the ballot that was seen last is judged',
+      rule: 'the master assesses the ballot that it saw last',
       replacements: one('core/lease/outvoted.js', 'link.obsDoneAt > last.obsDoneAt', 'false'),
       shows: /S2/,
     },
   },
   {
-    name: 'I7 the vote of a slow node comes when the epoch is chosen, and it has a higher ballot',
-    why: 'it counts for the majority, and its ballot may be the only trace of a promotion',
+    name: 'I7 a slow node with a higher ballot gives its vote after the epoch was chosen',
+    why: 'the node counts towards the majority, and its ballot may be the only trace of a promotion',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const slow = stage.server('n5');
-      // The freeze waits for this one in vain.
+      // The candidate waits in vain for n4 to be re-pointed.
       stage.server('n4').filesAreBroken = true;
       stage.cluster.network.setSlow(slow.machine, stage.server('n2').machine, 150);
       stage.powerOff('n1');
@@ -64,14 +64,14 @@ export const leftoverBallots: readonly Scenario[] = [
       stage.server('n4').filesAreBroken = false;
     },
     without: {
-      rule: 'the epoch is chosen anew',
+      rule: 'the epoch is chosen again',
       replacements: one('core/election/freeze.js', 'meetsLateBallot(k, e)', 'false'),
       shows: /no lower ballot/,
     },
   },
   {
-    name: 'I7 a promoted server gets the vote of a witness that was counted in a later election',
-    why: 'with the witness its row would be on a majority, after that election has passed it by',
+    name: 'I7 a promoted server gets the vote of a witness that took part in a later election',
+    why: 'the witness would put its cluster state on a majority, although the later election bypassed it',
     setting: { nodes: 4, witnesses: 1, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4'] },
     play(stage) {
       stage.at('n2', 'promoting', () => {
@@ -90,20 +90,20 @@ export const leftoverBallots: readonly Scenario[] = [
       stage.heal('n2', 'w1');
       const { epoch } = stage.row('n2');
       stage.never(
-        'the row of n2 is on a majority',
+        'the cluster state of n2 is on a majority',
         3000,
         () => stage.cluster.watcher.established?.row.epoch === epoch,
       );
     },
     without: {
-      rule: 'a witness gets no row below its ballot',
+      rule: 'a witness gets no cluster state below its ballot',
       replacements: rowBelowBallot,
       shows: /is on a majority/,
     },
   },
   {
-    name: 'I17 a node follows a promotion under an old ballot, and sees the master of before',
-    why: 'until its server is stopped for the copy it may flush the new row, and be counted for it',
+    name: 'I17 a node follows a promotion under an old ballot, and then sees the former master',
+    why: 'until its server stops for the copy, the node may flush the new cluster state and be counted for it',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       stage.host('n1').killWorker();
@@ -129,8 +129,8 @@ export const leftoverBallots: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a fenced node gets a failed promotion in the moment in which it finds the master',
-    why: 'by its last look a rewind would do, which sees no difference between two timelines of one number',
+    name: 'I17 a fenced node receives WAL of a failed promotion just as it finds the master',
+    why: 'the last poll suggests a rewind, and pg_rewind cannot tell two timelines with one number apart',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       stage.at('n2', 'promoting', () => {
@@ -150,7 +150,7 @@ export const leftoverBallots: readonly Scenario[] = [
       stage.untilDecision('n3', 'rejoined');
     },
     without: {
-      rule: 'before a rewind, too, it leaves whoever is not the master',
+      rule: 'a node also stops streaming from any server but the master before a rewind',
       replacements: one(
         'core/roles/coming-back.js',
         "'copy-other-history' && isPointedAt(ours, masterVoter)",

@@ -1,4 +1,7 @@
-/** A loss that an operator has accepted, when the occasion is over (decision (o)). */
+/**
+ * An operator accepted data loss, but the outage ended before the failover. The request must not act later
+ * (I6).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -7,7 +10,7 @@ import { acceptsAnyLoss } from './forced-failovers.js';
 
 const names = 'ANY 1 (n1, n2, n3)';
 
-/** n2 alone is left for a moment, an operator accepts the loss there, and the others are back before it has come to anything. */
+/** n2 is cut off briefly, and an operator accepts data loss there. The cut heals before n2 is promoted. */
 function comesToNothing(stage: Stage): void {
   stage.cut('n2', ['n1', 'n3']);
   stage.run(5000);
@@ -20,8 +23,8 @@ function comesToNothing(stage: Stage): void {
 
 export const outdatedAcceptedLosses: readonly Scenario[] = [
   {
-    name: 'I6 a loss is accepted, the master is back in time, the session stays open, and that standby is cut off much later',
-    why: 'it would give up a healthy cluster, and take its place with a higher epoch when the cut is over',
+    name: 'I6 a standby is cut off long after data loss was accepted in a session that is still open',
+    why: 'the standby would give up a healthy cluster, and win with a higher epoch when the cut heals',
     setting: { nodes: 3, names },
     play(stage) {
       comesToNothing(stage);
@@ -31,14 +34,14 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
       stage.server('n2').operatorWord = null;
     },
     without: {
-      rule: 'a loss is accepted until a master is seen again',
+      rule: 'an accepted loss counts only until a master is seen again',
       replacements: one('core/election/failover-request.js', ' && !k.isLossOutdated', ''),
       shows: /^S[12]: /,
     },
   },
   {
-    name: 'I6 the same, but the others are lost for good, and the word is given anew',
-    why: 'only the word of that time is outdated',
+    name: 'I6 data loss is accepted a second time after the first request is outdated and the other nodes are lost',
+    why: 'only the first request is outdated',
     setting: { nodes: 3, names },
     play(stage) {
       comesToNothing(stage);
@@ -55,8 +58,8 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
     },
   },
   {
-    name: 'I6 an operator takes the word back while its election is under way',
-    why: 'they have found that the others are only cut off, and were told that it ends with their session',
+    name: 'I6 an operator cancels the failover request during its election',
+    why: 'the operator has found that the other nodes are only cut off, and relies on the request ending with the session',
     setting: { nodes: 3, names },
     play(stage) {
       acceptsAnyLoss(stage, ['S1', 'S2']);
@@ -69,7 +72,7 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 30_000);
     },
     without: {
-      rule: 'the word is read once more before the promotion',
+      rule: 'the failover request is read again before the promotion',
       replacements: one('core/election/promotion.js', '!isLossAccepted(k)', 'false'),
       shows: /^S[12]: /,
     },

@@ -1,12 +1,15 @@
-/** Former masters and lost branches: epochs that were fought for (A4), the same timeline twice (A8), who may stay (B2, B9, B11, B12). */
+/**
+ * Former masters come back: contested epochs (A4), one timeline number used twice (A8), and which master may
+ * stay (B2, B9, B11, B12).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { killWorkerAndGuard, withoutGuard } from '../steps/guards.js';
 
 /**
- * n1 is cut off and n2 elected by n3 and n4; when pg_promote is sent n2 is left with n3 alone, and nobody else has anything
- * of the new timeline. n1 lost power before its worker fenced it: it boots writable beside n4 and n5.
+ * n1 is cut off, and n3 and n4 elect n2. When pg_promote is sent, n2 reaches only n3, so no other node gets
+ * the new timeline. n1 loses power before its worker fences it, and later boots writable beside n4 and n5.
  */
 function promotedBeforeAMinority(stage: Stage): void {
   stage.isolate('n1');
@@ -25,7 +28,7 @@ function formerMasterBoots(stage: Stage): void {
 
 export const returningMasters: readonly Scenario[] = [
   {
-    name: 'A4 a commit between promotion and the established epoch',
+    name: 'A4 a commit between the promotion and the established epoch is not acknowledged',
     why: 'a majority of the others knows nothing of the new epoch, and the former master may come back among them',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
@@ -45,7 +48,7 @@ export const returningMasters: readonly Scenario[] = [
       stage.boot('n2');
     },
     without: {
-      rule: 'the real names are set only when the epoch is on a majority',
+      rule: 'the commit hold is released only when the epoch is established',
       replacements: one(
         'core/election/new-epoch.js',
         'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
@@ -55,8 +58,8 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'A4 the former master takes the lease again while another epoch was fought for',
-    why: 'without a new epoch the one that was fought for would look newer than what is acknowledged now',
+    name: 'A4 the former master takes the lease again after an election for another epoch',
+    why: 'without a new epoch, the contested one would seem newer than the commits acknowledged now',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       promotedBeforeAMinority(stage);
@@ -84,8 +87,8 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'A4 the same, and its own session ends when it has the votes',
-    why: 'votes of a claim are no lease: what their servers have was not looked at yet',
+    name: 'A4 a returning master loses its local session just as it has the votes, after an election for another epoch',
+    why: 'the votes of a claim are no lease yet, because their servers have not been polled',
     setting: { nodes: 5, witnesses: 2, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.at('n2', 'promoting', () => stage.cut(['n2', 'n3'], ['w1', 'w2']));
@@ -133,8 +136,8 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'B2 the former master returns as a standby while a member of the set is gone for good',
-    why: 'it has everything that was ever acknowledged, and no count of the others can be reached',
+    name: 'B2 the former master returns as a standby while a member of R is gone for good',
+    why: 'it has every acknowledged commit, and too few members of R are left to prove that otherwise',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       const commit = stage.writeThrough('n1');
@@ -156,7 +159,7 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'B9 a writable leftover of an old epoch without a worker',
+    name: 'B9 the master of an old epoch stays writable and has no worker',
     why: 'it answers as a master, and an election that waits for it waits for ever',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
@@ -185,13 +188,13 @@ export const returningMasters: readonly Scenario[] = [
   },
   {
     name: 'B9 a former master boots before its worker, and its server still acknowledges',
-    why: 'with sync off only its end stops it: the first look at a server that knows a newer master decides',
+    why: 'with sync off only stopping the server helps, so the first poll that shows a newer master decides',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.powerOff('n1');
       stage.untilAnyMaster(['n2', 'n3']);
       stage.run(1000);
-      // Commits do not begin to wait: the checkpointer does not get to the reload.
+      // Commits do not start to wait, because the checkpointer never handles the reload.
       stage.server('n1').checkpointerBusyUntil = Number.POSITIVE_INFINITY;
       stage.bootServerFirst('n1');
       stage.writeAll();
@@ -204,11 +207,11 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'B11 a master asks for its place again under load',
-    why: 'whoever reads its own position first finds every voter ahead',
+    name: 'B11 a master claims again under write load',
+    why: 'a node that reads its own position first finds every voter ahead',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
-      // Without all votes the claim is an election.
+      // Without all votes, the claim needs a full election.
       stage.powerOff('n3');
       const until = stage.now + 2000;
       const writeAlways = () => {
@@ -237,13 +240,13 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'B12 the worker of a healthy master stands still for longer than the lease',
-    why: 'a hiccup must not cost a crash recovery while nothing can be acknowledged without the standbys',
+    name: 'B12 the worker of a healthy master hangs for longer than the lease',
+    why: 'a short hang must not cost a crash recovery, because nothing is acknowledged without the standbys',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       const { incarnation } = stage.server('n1');
       stage.host('n1').stallWorker();
-      // Not so long that its guard ends the server.
+      // Too short for the guard to stop the server.
       stage.run(10_500);
       stage.host('n1').resumeWorker();
       stage.untilDecision('n1', 'lease-lapsed');
@@ -252,7 +255,7 @@ export const returningMasters: readonly Scenario[] = [
       stage.expect('no crash recovery', stage.server('n1').incarnation === incarnation);
     },
     without: {
-      rule: 'with sync in effect a lapse holds commits and asks again',
+      rule: 'with sync on, a master whose lease lapses holds commits and claims again',
       replacements: one(
         'core/roles/master.js',
         'if ((k.registry?.syncNeeded ?? 0) > 0)\n        return enterReclaim(k, turn, Math.max(k.now, m.leaseUntil));',
@@ -262,8 +265,8 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'B12 the network of the master is gone for less than the lease',
-    why: 'all voters are healthy, and what was sent is answered late',
+    name: 'B12 the network of the master is down for less than the lease',
+    why: 'all voters are healthy, and only answer late',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const { incarnation } = stage.server('n1');
@@ -286,8 +289,8 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'B12 the same with sync off: the server stops at once',
-    why: 'without standbys only the end of the server keeps it from acknowledging beside somebody else',
+    name: 'B12 sync off: a master that is cut off stops its server as soon as the lease lapses',
+    why: 'without synchronous standbys, only stopping the server keeps it from acknowledging beside another master',
     setting: { nodes: 3, names: '' },
     play(stage) {
       withoutGuard(stage.host('n1'));

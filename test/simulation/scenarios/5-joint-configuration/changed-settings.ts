@@ -1,4 +1,7 @@
-/** What people set while all is well, and a fault that comes later: what a worker takes over, and from when on (I1, I10). */
+/**
+ * An operator changes settings in a healthy cluster, and a fault comes later. The scenarios check what a
+ * worker adopts, and when (I1, I10).
+ */
 import { streamConninfo } from '../../model/cluster.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -13,7 +16,10 @@ import {
 } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
-/** n1 and n2 on one side of a cut: n2 has a commit that was acknowledged, as the names on n1 demand. Nobody may lead without it. */
+/**
+ * Cuts n1 and n2 off from the rest. n2 confirms a commit, as the standby names on n1 require. No node may
+ * lead without that commit.
+ */
 export function splitWithCommit(stage: Stage, ...withMaster: readonly string[]): void {
   const others = ['n3', 'n4', 'n5'];
   stage.cut(['n1', 'n2', ...withMaster], others);
@@ -29,14 +35,14 @@ function reloadSettings(stage: Stage, change: Record<string, number>): void {
   }
 }
 
-/** As after_command would. */
+/** Re-points the external receiver, as after_command would. */
 function barmanFollows(stage: Stage, master: string): void {
   const receiver = stage.server('n6');
   receiver.alterSystem({ primaryConninfo: streamConninfo('barman', master) });
   receiver.reload();
 }
 
-/** n6 is a receiver by the name of barman, and no node. */
+/** Turns n6 into an external receiver named barman, which is no node. */
 export function barmanStreams(stage: Stage): void {
   removeNodes(stage, 'n6');
   stage.host('n1').hint();
@@ -49,8 +55,8 @@ export function barmanStreams(stage: Stage): void {
 
 export const changedSettings: readonly Scenario[] = [
   {
-    name: 'I10 sync off: people set the names by ALTER SYSTEM on the master',
-    why: 'commits would wait for a standby, and the registry say that none has to be asked',
+    name: 'I10 sync off: an operator sets the standby names by ALTER SYSTEM on the master',
+    why: 'commits would wait for a standby, but the cluster state would say that sync is off',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.run(5000);
@@ -59,7 +65,7 @@ export const changedSettings: readonly Scenario[] = [
       splitWithCommit(stage);
     },
     without: {
-      rule: 'names that are in effect and not ours are a wish',
+      rule: 'standby names in force that the worker did not set are the desired configuration',
       replacements: one(
         'core/replication/master-sync.js',
         '!changed && isAltered(k, m, file, effective)',
@@ -69,8 +75,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the names ask for a node and for a receiver that is none',
-    why: 'as long as that one streams the cluster would count as being set up, and the registry say that sync is off',
+    name: 'I10 the standby names require both a node and an external receiver',
+    why: 'while that receiver streams the cluster would count as being set up, and the cluster state would say that sync is off',
     setting: { nodes: 6, names: '' },
     play(stage) {
       barmanStreams(stage);
@@ -79,14 +85,14 @@ export const changedSettings: readonly Scenario[] = [
       splitWithCommit(stage, 'n6');
     },
     without: {
-      rule: 'who is no node is waited for no longer than T before the wish is taken over',
+      rule: 'an external receiver delays the adoption of the configuration by T at most',
       replacements: one('core/replication/master-sync.js', 'voterNamed(k, row.name) !== undefined', 'true'),
       shows: /master|^S2/,
     },
   },
   {
-    name: 'I25 the names ask for a receiver alone, which is away for a moment, and later the master is lost',
-    why: 'sync would count as degraded for good, and everybody wait for the master',
+    name: 'I25 the standby names require only an external receiver, which is away briefly, and the master is lost later',
+    why: 'the cluster would count as degraded for good, and every node would wait for the master',
     setting: { nodes: 6, names: '' },
     play(stage) {
       barmanStreams(stage);
@@ -101,7 +107,7 @@ export const changedSettings: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'names that no node has are none of our business',
+      rule: 'the worker leaves standby names alone that include no node',
       replacements: one(
         'core/replication/master-sync.js',
         "wish.kind === 'wish' && !namesNobody(wish)",
@@ -111,8 +117,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 sync on: people misspell all names, and later the master is lost',
-    why: 'sync would be switched off, and nobody told',
+    name: 'I25 sync on: an operator misspells all standby names, and the master is lost later',
+    why: 'sync would be switched off without a warning',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -124,7 +130,7 @@ export const changedSettings: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'the names in force stay when the new ones are nobody’s',
+      rule: 'the standby names in force stay when the new ones include no node',
       replacements: one(
         'core/replication/master-sync.js',
         'isManaged(registry) && !isKept',
@@ -134,8 +140,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 sync off: people ask for two standbys by ALTER SYSTEM, and one stalls while that is taken over',
-    why: 'the change is given up, and with the hold their names would go',
+    name: 'I10 sync off: an operator requires two standbys by ALTER SYSTEM, and one stalls while the worker adopts that',
+    why: "the change is abandoned, and lifting the commit hold would drop the operator's standby names",
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.run(5000);
@@ -157,8 +163,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 somebody saves postgresql.conf with a syntax error above the names, and later the master is cut off',
-    why: 'pg_file_settings ends there: the line would seem to be gone, and sync be switched off',
+    name: 'I10 postgresql.conf gets a syntax error above synchronous_standby_names, and the master is cut off later',
+    why: 'pg_file_settings ends at the error, so the setting would seem to be gone and sync would be switched off',
     setting: { nodes: 5, names: 'FIRST 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       stage.run(5000);
@@ -169,8 +175,8 @@ export const changedSettings: readonly Scenario[] = [
       stage.server('n1').filesAreBroken = false;
     },
     without: {
-      rule: 'files that cannot be read tell no wish',
-      // And are no reason to change the set, which hides it.
+      rule: 'unreadable files say nothing about the desired configuration',
+      // Nor do unreadable files allow a change of R, which would hide the mistake.
       replacements: [
         ...one('core/replication/master-sync.js', 'answer.readable || ', 'true || '),
         ...one('core/replication/master-sync.js', '!m.filesWork || ', ''),
@@ -179,8 +185,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I1 sync off: T and lease_ttl are lowered by a reload, and much later the votes of the master are reset',
-    why: 'it would believe in its votes for as long as they were taken for, and others wait no longer than the new T',
+    name: "I1 sync off: T and lease_ttl are lowered by a reload, and the master's votes are reset much later",
+    why: 'the master would trust its votes for their original lifetime, while the others wait only the new T',
     setting: {
       nodes: 3,
       names: '',
@@ -202,8 +208,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 T and lease_ttl are raised by a reload, and the workers go on',
-    why: 'votes run out after the time that they were taken for, and would be renewed at the pace of the new one',
+    name: 'I25 T and lease_ttl are raised by a reload while the workers keep running',
+    why: 'votes expire after their original lifetime, but would be renewed at the new pace',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -215,14 +221,14 @@ export const changedSettings: readonly Scenario[] = [
       stage.expectNotDecided('lease-lapsed');
     },
     without: {
-      rule: 'a vote is renewed by the time that the voter has for it',
+      rule: 'a vote is renewed according to its lifetime on the voter',
       replacements: one('core/lease/lease.js', 'link.vote.ttlMs / 3', 'k.settings.leaseTtlMs / 3'),
       shows: /lease-lapsed/,
     },
   },
   {
-    name: 'I10 sync is switched off, and people misspell the names by ALTER SYSTEM, and correct them',
-    why: 'these would pass for ours from before, and the registry say that nobody has to be asked',
+    name: 'I10 sync is switched off, and an operator misspells the standby names by ALTER SYSTEM and then corrects them',
+    why: "the corrected names would pass for the worker's earlier ones, and the cluster state would say that sync is off",
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       stage.run(5000);
@@ -235,7 +241,7 @@ export const changedSettings: readonly Scenario[] = [
       splitWithCommit(stage);
     },
     without: {
-      rule: 'with sync off no names are ours',
+      rule: "with sync off, no standby names are the worker's own",
       replacements: [
         ...one('core/replication/master-sync.js', 'isManaged(registry) ? expected : null', 'expected'),
         ...one('core/replication/foreign-names.js', ' : null;', " : '';"),
@@ -244,7 +250,7 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 sync off: people set the names by ALTER SYSTEM while the worker is stopped, and a node is away when it starts',
+    name: 'I10 sync off: an operator sets the standby names while the worker is stopped, and a node is away when it starts',
     why: 'its claim would reset names that nobody has read',
     setting: { nodes: 5, names: '' },
     play(stage) {
@@ -265,8 +271,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the only node that the names mean is removed, and later the master is lost',
-    why: 'sync would count as degraded, and everybody wait for the master',
+    name: 'I25 the only synchronous standby is removed, and the master is lost later',
+    why: 'the cluster would count as degraded, and every node would wait for the master',
     setting: { nodes: 5, names: 'FIRST 1 (n2)' },
     play(stage) {
       stage.run(5000);
@@ -277,7 +283,7 @@ export const changedSettings: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'where nobody is left whom the names mean sync is off',
+      rule: 'sync is off when the standby names include no node any more',
       replacements: one(
         'core/replication/master-sync.js',
         'return { ...noWish, text: wish.text }',
@@ -287,8 +293,8 @@ export const changedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the only node that the names mean is removed, and added again later',
-    why: 'where they were set by ALTER SYSTEM only the registry remembers them',
+    name: 'I10 the only synchronous standby is removed, and is added again later',
+    why: 'only the registry remembers standby names that were set by ALTER SYSTEM',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       alterStandbyNames(stage, 'ANY 1 (n1, n2)');
@@ -306,7 +312,7 @@ export const changedSettings: readonly Scenario[] = [
       stage.expect('sync is on', stage.row('n1').syncNeeded === 1);
     },
     without: {
-      rule: 'a wish that nobody can fulfil now is remembered',
+      rule: 'a desired configuration that no node can fulfil now is remembered',
       replacements: one('core/replication/master-sync.js', '...noWish, text: wish.text', '...noWish'),
       shows: /sync is on/,
     },

@@ -1,4 +1,7 @@
-/** People edit the files of servers, and make mistakes: all goes on, and no commit is lost in a cut that comes later (I10, I25). */
+/**
+ * Operators edit the settings of servers and make mistakes. The cluster goes on, and a later partition loses
+ * no commit (I10, I25).
+ */
 import { streamConninfo } from '../../model/cluster.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -6,7 +9,10 @@ import { alterStandbyNames, changeNodes, mustServe, restartWorker } from '../ste
 import { pausesReplay } from '../steps/streams.js';
 import { barmanStreams, splitWithCommit } from './changed-settings.js';
 
-/** Standbys lag and lose their streams, so that a row of people gets to nobody. `restart` is of the master's worker. Then all is well again. */
+/**
+ * The standbys lag and lose their streams, so an operator's change reaches none of them. `restart` restarts
+ * the master's worker. Then the standbys recover.
+ */
 function restartsBesideLaggards(stage: Stage, standbys: readonly string[], restart: () => void): void {
   const replays = standbys.map((name) => pausesReplay(stage.server(name)));
   stage.writeThrough('n1');
@@ -21,7 +27,7 @@ function restartsBesideLaggards(stage: Stage, standbys: readonly string[], resta
 }
 
 const forgetsNames = {
-  rule: 'names of people do not give way to the hold where no row tells of sync',
+  rule: "an operator's standby names are not replaced by the commit hold unless a cluster state shows sync",
   replacements: one('core/replication/altered-names.js', "obs.names !== '' || ", ''),
   shows: /are in force|sync is on/,
 };
@@ -36,8 +42,8 @@ const byAnyName = one('core/roles/reconcile-standbys.js', 'told === link.voter',
 
 export const editedSettings: readonly Scenario[] = [
   {
-    name: 'I25 people set primary_conninfo on the standbys, and leave application_name out',
-    why: 'the master does not know these streams: commits would wait for ever',
+    name: 'I25 an operator sets primary_conninfo on the standbys without application_name',
+    why: 'the master does not recognise these streams, so commits would wait for ever',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -47,14 +53,14 @@ export const editedSettings: readonly Scenario[] = [
       stage.expect('sync is on', stage.row('n1').syncNeeded === 1);
     },
     without: {
-      rule: 'who streams from the master under another name is pointed anew',
+      rule: 'a standby that streams under another name is re-pointed',
       replacements: byAnyName,
       shows: /./,
     },
   },
   {
-    name: 'I25 the same, and they write the names in capitals',
-    why: 'PostgreSQL counts these streams, and the registry would say that nobody has what was acknowledged',
+    name: 'I25 an operator sets primary_conninfo on the standbys with application_name in capitals',
+    why: 'PostgreSQL counts these streams, but the cluster state would say that no standby has the acknowledged commits',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -65,14 +71,14 @@ export const editedSettings: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'the same',
+      rule: 'a standby that streams under another name is re-pointed',
       replacements: byAnyName,
       shows: /sync is on/,
     },
   },
   {
-    name: 'I10 people give two standbys the same primary_conninfo, with the name of one of them',
-    why: 'what the other one has would count as being on that one',
+    name: 'I10 an operator gives two standbys the same primary_conninfo, with the name of one of them',
+    why: 'the WAL of the other standby would count for the named one',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -81,14 +87,14 @@ export const editedSettings: readonly Scenario[] = [
       splitWithCommit(stage);
     },
     without: {
-      rule: 'the same',
+      rule: 'a standby that streams under another name is re-pointed',
       replacements: byAnyName,
       shows: /^S[24]: |master/,
     },
   },
   {
-    name: 'I10 people swap the primary_conninfo of two standbys',
-    why: 'each passes for the other one, and both names are there',
+    name: 'I10 an operator swaps the primary_conninfo of two standbys',
+    why: 'each standby passes for the other, and both names show in pg_stat_replication',
     setting: { nodes: 5, names: 'FIRST 1 (n2)', onlyOnMaster: true },
     play(stage) {
       stage.run(5000);
@@ -98,14 +104,14 @@ export const editedSettings: readonly Scenario[] = [
       splitWithCommit(stage);
     },
     without: {
-      rule: 'who streams under the name of another node is pointed anew, though that name is there',
+      rule: 'a standby that streams under the name of another node is re-pointed, although its own name shows too',
       replacements: one('core/roles/reconcile-standbys.js', 'told !== undefined', 'false'),
       shows: /^S[24]: /,
     },
   },
   {
     name: 'I25 node_name is changed on all servers by a reload',
-    why: 'each of them would pass for another server, and nobody have a majority',
+    why: 'each server would pass for another one, and no node would have a majority',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -116,14 +122,14 @@ export const editedSettings: readonly Scenario[] = [
       for (const name of ['n1', 'n2', 'n3']) stage.server(name).nodeName = null;
     },
     without: {
-      rule: 'a server stays who it was until it is started anew',
+      rule: 'a server keeps its node name until it restarts',
       replacements: one('core/history/foreign-server.js', 'link.recognised === obs.startedAt', 'false'),
       shows: /lease-lapsed|^L1: /,
     },
   },
   {
-    name: 'I10 sync is switched on for *, whoever that is',
-    why: 'PostgreSQL waits for a standby then, and the registry would say that none has to be asked',
+    name: 'I10 sync is switched on with * as the standby name',
+    why: 'PostgreSQL then waits for a standby, but the cluster state would say that sync is off',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.run(5000);
@@ -142,8 +148,8 @@ export const editedSettings: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 names by ALTER SYSTEM ask for a receiver, and the worker is started anew while no standby gets the last row',
-    why: 'the hold would take their place, and the claim that follows reset it: commits wait for that receiver no more',
+    name: 'I25 standby names set by ALTER SYSTEM name an external receiver, and the worker restarts while no standby has the last cluster state',
+    why: 'the commit hold would replace the names and the claim would reset it, so commits would stop waiting for the receiver',
     setting: { nodes: 6, names: '' },
     play(stage) {
       barmanStreams(stage);
@@ -151,15 +157,15 @@ export const editedSettings: readonly Scenario[] = [
       stage.run(30_000);
       restartsBesideLaggards(stage, ['n2', 'n3', 'n4', 'n5'], () => restartWorker(stage));
       stage.expect(
-        'the names of people are in force',
+        'the operator’s standby names are in force',
         stage.server('n1').configuration.autoNames === 'barman',
       );
     },
     without: forgetsNames,
   },
   {
-    name: 'I25 the same with names of nodes, which people set while no worker runs',
-    why: 'the worker has told of that wish, and sync would stay off',
+    name: 'I25 an operator sets standby names by ALTER SYSTEM while no worker runs and no standby has the last cluster state',
+    why: 'the worker has reported the desired configuration, but sync would stay off',
     setting: { nodes: 3, names: '' },
     play(stage) {
       restartsBesideLaggards(stage, ['n2', 'n3'], () => {

@@ -1,4 +1,7 @@
-/** The names of a master become empty while others may still be elected by a row with sync in effect, and so wait for no lease (I10, I16). */
+/**
+ * synchronous_standby_names becomes empty on the master. Other nodes may still be elected by a cluster state
+ * with sync on, and then wait for no lease (I10, I16).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -14,7 +17,7 @@ import { pausesReplay, takesNoStandby } from '../steps/streams.js';
 
 const standbys = ['n2', 'n3', 'n4', 'n5'];
 
-/** Clients of n1 write when the next master has begun to acknowledge. */
+/** Clients write on n1 after the next master has begun to acknowledge. */
 function writesBesideNext(stage: Stage): void {
   const next = stage.untilAnyMaster(standbys);
   stage.writeThrough(next);
@@ -28,11 +31,14 @@ function emptyWithoutWorker(stage: Stage, master = 'n1'): void {
   stage.host(master).startWorker();
 }
 
-/** No standby streams, and the degraded row gets to nobody. A minute after what people do then, n1 is lost. */
+/**
+ * No standby streams, so the degraded cluster state reaches nobody. n1 is lost a minute after the operator
+ * acts.
+ */
 function whileDegrading(stage: Stage, operatorActs: () => void): void {
   stage.writeThrough('n1');
   const takesStandbys = takesNoStandby(stage.server('n1'));
-  stage.until('n1 has the row', () => stage.row('n1').syncNeeded === 0);
+  stage.until('n1 has the cluster state', () => stage.row('n1').syncNeeded === 0);
   operatorActs();
   stage.run(60_000);
   writesOn(stage, ['n1'], 100);
@@ -41,7 +47,7 @@ function whileDegrading(stage: Stage, operatorActs: () => void): void {
   takesStandbys();
 }
 
-/** n3 gets nothing any more, so it knows no row that wishes sync. */
+/** n3 receives no more WAL, so it never learns that sync is configured. */
 function syncIsOnWithoutN3(stage: Stage): void {
   stage.stallStream('n3');
   stage.configureStandbyNames('FIRST 1 (n2)');
@@ -49,16 +55,19 @@ function syncIsOnWithoutN3(stage: Stage): void {
   stage.run(2000);
 }
 
-/** Commits hang, and people empty the names: that is their wish. They do so again while the row that ends sync gets to nobody. */
+/**
+ * Commits hang, and an operator empties the standby names to switch sync off. The operator repeats that while
+ * the new cluster state reaches nobody.
+ */
 function emptiesTwice(stage: Stage, again = () => alterStandbyNames(stage, '')): void {
   alterStandbyNames(stage, '');
-  stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+  stage.until('n1 has the cluster state', () => stage.row('n1').syncWished === 0);
   stage.run(10_000);
   again();
   stage.run(60_000);
 }
 
-/** Sync is switched on while no standby replays; then none streams. */
+/** Sync is switched on while no standby replays. Then no standby streams. */
 function endsUnreplayedSync(stage: Stage, again?: () => void): void {
   const replays = standbys.map((name) => pausesReplay(stage.server(name)));
   stage.configureStandbyNames('ANY 1 (n2, n3)');
@@ -76,13 +85,13 @@ function endsUnreplayedSync(stage: Stage, again?: () => void): void {
 }
 
 const byNewestStateAlone = {
-  rule: 'while a row is on its way no names ask for less than those before',
+  rule: 'while a cluster state is not established, the standby names may not require less than before',
   replacements: one('core/replication/altered-names.js', '!asksLess(k, obs)', 'true'),
   shows: /^S[124]: /,
 };
 
 const byVisibleStates = {
-  rule: 'names that mean a voter may keep a promise, whatever rows show',
+  rule: 'standby names that include a voter may keep a promise, whatever the visible cluster states say',
   replacements: one(
     'core/replication/altered-names.js',
     '!mayKeepPromise(k, before.value.names)',
@@ -91,7 +100,7 @@ const byVisibleStates = {
   shows: /^S1: /,
 };
 
-/** The core that leaves the names alone while a row is on its way. */
+/** A core that does not restore the commit hold while a cluster state is not established. */
 export const withoutHoldAgain = one(
   'core/replication/master-sync.js',
   '|| holdAgain(k, turn, m, obs, registry)',
@@ -100,21 +109,21 @@ export const withoutHoldAgain = one(
 
 export const emptiedStandbyNames: readonly Scenario[] = [
   {
-    name: 'I16 the only node that the names mean is removed, and the row that ends sync gets to nobody',
-    why: 'the next worker takes the names of before for those of a receiver that is no node, and empties them after T',
+    name: 'I16 the only synchronous standby is removed, and the cluster state that ends sync reaches nobody',
+    why: 'the next worker takes the old standby names for those of an external receiver, and empties them after T',
     setting: { nodes: 5, names: 'FIRST 1 (n2)' },
     play(stage) {
       const n1 = stage.server('n1');
       let takesStandbys = () => {};
       stage.writeThrough('n1');
-      // A firewall lets nobody in from now on; its worker gets out.
+      // From now on a firewall blocks connections to n1. Its worker can still connect out.
       stage.at('n1', 'sync-change', () => {
         acceptsNoSessions(stage, 'n1');
         takesStandbys = takesNoStandby(n1);
         for (const name of standbys) stage.resetStream(name);
       });
       removeNode(stage, 'n2');
-      stage.until('n1 has the row', () => stage.row('n1').syncWished === 0);
+      stage.until('n1 has the cluster state', () => stage.row('n1').syncWished === 0);
       restartWorker(stage);
       stage.run(20_000);
       stage.host('n1').killWorker();
@@ -123,7 +132,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
       takesStandbys();
     },
     without: {
-      rule: 'names that mean no node are emptied only by a row that is established',
+      rule: 'standby names that include no node are emptied only by an established cluster state',
       replacements: one(
         'core/replication/foreign-names.js',
         'm.establishedVersion !== k.registry?.version',
@@ -133,14 +142,14 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 people take their ALTER SYSTEM back while the row that switches sync on gets to no majority',
-    why: 'that ends the hold, and whoever has read that row takes the master for one that acknowledges nothing alone',
+    name: 'I10 an operator undoes ALTER SYSTEM while the cluster state that switches sync on reaches no majority',
+    why: 'that ends the commit hold, while nodes with the new cluster state assume that the master cannot acknowledge alone',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.writeThrough('n1');
       for (const name of ['n3', 'n4', 'n5']) stage.stallStream(name);
       alterStandbyNames(stage, 'ANY 1 (n2, n3)');
-      stage.until('n2 has the row', () => stage.row('n2').syncNeeded > 0);
+      stage.until('n2 has the cluster state', () => stage.row('n2').syncNeeded > 0);
       stage.run(10_000);
       alterStandbyNames(stage, null);
       stage.run(60_000);
@@ -148,14 +157,14 @@ export const emptiedStandbyNames: readonly Scenario[] = [
       writesBesideNext(stage);
     },
     without: {
-      rule: 'names that ask for less than a row on its way give way to the hold',
+      rule: 'the commit hold replaces standby names that require less than a pending cluster state',
       replacements: withoutHoldAgain,
       shows: /^S1: /,
     },
   },
   {
-    name: 'I10 no standby streams, commits hang, and people empty the names while the degraded row gets to nobody',
-    why: 'the newest row promises nothing, but the standbys are elected by the one before',
+    name: 'I10 an operator empties the standby names while no standby streams and the degraded cluster state reaches nobody',
+    why: 'the newest cluster state promises nothing, but the standbys are elected by the previous one',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play: (stage) =>
       whileDegrading(stage, () => {
@@ -165,12 +174,12 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     without: byNewestStateAlone,
   },
   {
-    name: 'I10 the same, and they are emptied while its worker is started anew',
-    why: 'the next one keeps the epoch, and has never seen other names',
+    name: 'I10 the standby names are emptied during a worker restart, while the degraded cluster state reaches nobody',
+    why: 'the next worker keeps the epoch, and has never seen other standby names',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play: (stage) => whileDegrading(stage, () => emptyWithoutWorker(stage)),
     without: {
-      rule: 'names that a worker finds are judged by the rows of its voters',
+      rule: 'a new worker checks the standby names against the cluster states of its voters',
       replacements: one(
         'core/replication/altered-names.js',
         'return breaksRowOfVoter(k, obs)',
@@ -180,8 +189,8 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the same, and no standby has replayed the row that switched sync on',
-    why: 'they show a row that promises nothing, and are elected by the last one that they have flushed',
+    name: 'I10 the standby names are emptied during a worker restart, and no standby has replayed the start of sync',
+    why: 'the standbys show a cluster state that promises nothing, but are elected by the last one that they flushed',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const replays = ['n2', 'n3'].map((name) => pausesReplay(stage.server(name)));
@@ -195,21 +204,21 @@ export const emptiedStandbyNames: readonly Scenario[] = [
       });
     },
     without: {
-      rule: 'a voter that has rows yet to replay may have any promise among them',
+      rule: 'a voter with WAL left to replay may have any promise in it',
       replacements: one('core/replication/altered-names.js', '!isSettled(look)', 'false'),
       shows: /^S[24]: /,
     },
   },
   {
-    name: 'I8 a new master takes no standby, commits hang, and people empty the names while its worker is started anew',
-    why: 'the next one keeps an epoch that is on no majority, and the others are elected by the one before',
+    name: 'I8 a new master accepts no standby, and an operator empties the standby names during a worker restart',
+    why: 'the next worker keeps an epoch that is on no majority, and the others are elected by the previous epoch',
     setting: { nodes: 3, names: 'FIRST 1 (n2)' },
     play(stage) {
       stage.writeThrough('n1');
       const takesStandbys = takesNoStandby(stage.server('n2'));
       stage.server('n1').crash('kill -9');
       stage.untilDecision('n2', 'lease-kept');
-      // Else one of them may just be away for a rejoin, and the claim is for a new epoch.
+      // Otherwise one of them may be away for a rejoin, and the claim would need a new epoch.
       for (const name of ['n1', 'n3']) stage.host(name).killWorker();
       emptyWithoutWorker(stage, 'n2');
       stage.run(1000);
@@ -221,14 +230,14 @@ export const emptiedStandbyNames: readonly Scenario[] = [
       takesStandbys();
     },
     without: {
-      rule: 'names that a worker finds give way to the hold while no majority shows its epoch',
+      rule: 'a new worker replaces the standby names by the commit hold while no majority shows its epoch',
       replacements: one('core/replication/altered-names.js', 'ofEpoch.length < neededVotes(k)', 'false'),
       shows: /^S[24]: /,
     },
   },
   {
-    name: 'I10 a firewall lets nobody in, people empty the names, and once more when they have come back',
-    why: 'the row that ends sync is on its way by then, and nobody waits for the lease of that master',
+    name: 'I10 a firewall blocks the master, and an operator empties the standby names again after the worker restored them',
+    why: "the cluster state that ends sync is pending by then, and no candidate waits for the master's lease",
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       const n1 = stage.server('n1');
@@ -244,14 +253,14 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     without: byNewestStateAlone,
   },
   {
-    name: 'I10 people reset the names to those of their file while the row that adds a member is on that member alone',
-    why: 'commits would go by a node that the R of the majority does not have',
+    name: 'I10 an operator resets the standby names while only the new member has the cluster state that adds it to R',
+    why: "a node that is not in the majority's R would confirm commits",
     setting: { nodes: 5, names: 'ANY 1 (n2)' },
     play(stage) {
       stage.writeThrough('n1');
       for (const name of ['n2', 'n4', 'n5']) stage.stallStream(name);
       stage.configureStandbyNames('ANY 1 (n2, n3)');
-      stage.until('n1 has the row', () => stage.row('n1').syncMembers.length === 2);
+      stage.until('n1 has the cluster state', () => stage.row('n1').syncMembers.length === 2);
       stage.run(3000);
       alterStandbyNames(stage, null);
       stage.run(60_000);
@@ -262,8 +271,8 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     without: byNewestStateAlone,
   },
   {
-    name: 'I10 people empty the names twice, and the only other voter in hand never got the row that switched sync on',
-    why: 'that row is established on the master and on a node that is cut off, which is elected by it and waits for no lease',
+    name: 'I10 an operator empties the standby names twice, and the only reachable voter never learned that sync is on',
+    why: 'a node that is cut off has the established cluster state with sync on, and waits for no lease when it is elected',
     setting: { nodes: 3, names: '' },
     play(stage) {
       syncIsOnWithoutN3(stage);
@@ -279,19 +288,19 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     without: byVisibleStates,
   },
   {
-    name: 'I10 people empty the names twice, and no standby has replayed the row that switched sync on',
-    why: 'no row that shows wishes sync, and the standbys are elected by the last one that they have flushed',
+    name: 'I10 an operator empties the standby names twice, and no standby has replayed the start of sync',
+    why: 'no visible cluster state has sync on, but the standbys are elected by the last one that they flushed',
     setting: { nodes: 5, names: '' },
     play: (stage) => endsUnreplayedSync(stage),
     without: byVisibleStates,
   },
   {
-    name: 'I10 people empty the names twice, the second time while the worker is started anew',
-    why: 'the next one finds empty names, and no row that wishes sync',
+    name: 'I10 an operator empties the standby names twice, the second time during a worker restart',
+    why: 'the next worker finds empty standby names, and no cluster state with sync on',
     setting: { nodes: 5, names: '' },
     play: (stage) => endsUnreplayedSync(stage, () => emptyWithoutWorker(stage)),
     without: {
-      rule: 'rows that are not replayed may wish sync though none that shows does',
+      rule: 'an unreplayed cluster state may have sync on although no visible one does',
       replacements: one(
         'core/replication/altered-names.js',
         'if (isUnknown ||',
@@ -301,8 +310,8 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 a worker finds emptied names, and the only standby with the row before is lost right after its claim',
-    why: 'the voter that is left shows an older row, which promises nothing; sync is wished all the while',
+    name: 'I10 a new worker finds empty standby names, and loses the only standby with the previous cluster state after its claim',
+    why: 'the remaining voter shows an older cluster state that promises nothing, although sync is still configured',
     setting: { nodes: 3, names: '' },
     play(stage) {
       syncIsOnWithoutN3(stage);

@@ -1,4 +1,4 @@
-/** The registry of the master is locked, and its worker goes on by the row that it read last (I10, I29). */
+/** The master's registry is locked, so its worker goes by the cluster state that it read last (I10, I29). */
 import { handoverIn } from '../../../../src/core/model/plan.js';
 import type { Registry } from '../../../../src/core/model/types.js';
 import { withPause } from '../../model/planned-work.js';
@@ -8,7 +8,7 @@ import { alterStandbyNames, askSwitchover, onWrite, writeOften, writesOn } from 
 import { takesNoStandby } from '../steps/streams.js';
 import { withoutHoldAgain } from './emptied-standby-names.js';
 
-/** The commit of such a row outlives its session, and an exclusive lock has queued up behind it. */
+/** The commit of a matching cluster state outlives its session, and an exclusive lock is queued behind it. */
 function lockedAfter(stage: Stage, isIt: (row: Registry) => boolean): void {
   const { recovery } = stage.server('n1');
   onWrite(stage, 'n1', isIt, () => {
@@ -17,7 +17,7 @@ function lockedAfter(stage: Stage, isIt: (row: Registry) => boolean): void {
   });
 }
 
-/** Long after, and its last commits have got to nobody. */
+/** n1 dies much later, and no standby has its last commits. */
 function diesUnderLock(stage: Stage, others: readonly string[]): void {
   stage.run(20_000);
   stage.isolate('n1');
@@ -28,10 +28,11 @@ function diesUnderLock(stage: Stage, others: readonly string[]): void {
 }
 
 const isBelieved: Without = {
-  rule: 'after a write without an answer a row that is only remembered tells nothing',
+  rule: 'after an unanswered write, a remembered cluster state is not trusted',
   replacements: [
     ...one('core/links/local-cluster-state.js', '!(rowInDoubt &&', '!(false &&'),
-    // The hold would come back once a standby shows that row; what was acknowledged until then is on the master alone.
+    // The commit hold would return once a standby shows that cluster state. Commits acknowledged until then
+    // are on the master alone.
     ...withoutHoldAgain,
   ],
   shows: /^S[1-4]: /,
@@ -39,8 +40,8 @@ const isBelieved: Without = {
 
 export const lockedRegistry: readonly Scenario[] = [
   {
-    name: 'I10 the answer to the row that switches sync on gets lost, and the registry is locked',
-    why: 'by the row that was read last the hold is left over, and nobody has to wait',
+    name: 'I10 the answer to the write that switches sync on is lost, and the registry is locked',
+    why: 'by the last cluster state that was read, the commit hold is a leftover and no commit has to wait',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const n1 = stage.server('n1');
@@ -53,8 +54,8 @@ export const lockedRegistry: readonly Scenario[] = [
     without: isBelieved,
   },
   {
-    name: 'I10 the same with the row that leaves degraded',
-    why: 'by the row that was read last no standby is asked',
+    name: 'I10 the answer to the write that ends degraded mode is lost, and the registry is locked',
+    why: 'by the last cluster state that was read, no standby has to confirm',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const { recovery } = stage.server('n1');
@@ -68,8 +69,8 @@ export const lockedRegistry: readonly Scenario[] = [
     without: isBelieved,
   },
   {
-    name: 'I29 sync off: the same with the row of a switchover in a pause, then the worker dies before a cut',
-    why: 'by the row that was read last nobody is promoted beside it, and its guard stands down',
+    name: 'I29 sync off: the answer to a handover in a pause is lost, the registry is locked, and the worker dies before a cut',
+    why: 'by the last cluster state that was read, no other node is promoted, so the guard stands down',
     setting: { nodes: 3, names: '' },
     play(stage) {
       const n1 = stage.server('n1');
@@ -104,7 +105,7 @@ export const lockedRegistry: readonly Scenario[] = [
       recovery.registryIsLocked = false;
     },
     without: {
-      rule: 'a row that is remembered tells where every write was answered',
+      rule: 'a remembered cluster state is trusted if every write was answered',
       replacements: one('core/links/local-cluster-state.js', 'writesRow(command) || ', ''),
       shows: /^L1: /,
     },

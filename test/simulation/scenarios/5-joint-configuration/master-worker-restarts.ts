@@ -1,10 +1,13 @@
-/** The worker of a healthy master is restarted, and a moment later its host is lost: what its claim has done to R in between (I15, I25). */
+/**
+ * The worker of a healthy master restarts, and its host is lost a moment later. The claim in between must
+ * leave a usable R (I15, I25).
+ */
 import { holdNames } from '../../../../src/core/model/types.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { mustServe, restartWorker, writesOn } from '../steps/cluster.js';
 
-/** Each way takes up to so much longer. */
+/** Adds up to `ms` of latency in each direction. */
 function farAway(stage: Stage, name: string, ms: number): void {
   const { network, hosts } = stage.cluster;
   const { machine } = stage.server(name);
@@ -17,8 +20,8 @@ function farAway(stage: Stage, name: string, ms: number): void {
 
 export const masterWorkerRestarts: readonly Scenario[] = [
   {
-    name: 'I15 the only synchronous standby is further away than the others',
-    why: 'a majority of votes is there before the first look at it: commits would go on without it, and then everybody wait for the master',
+    name: 'I15 the only synchronous standby has a higher latency than the other one',
+    why: 'the claim has a majority before it has polled that standby, so commits would go on without it and a failover would block',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       farAway(stage, 'n2', 40);
@@ -29,7 +32,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
       mustServe(stage, 90_000);
     },
     without: {
-      rule: 'a claim waits for a look at the members of R that it needs',
+      rule: 'a claim waits for a poll of the members of R that it needs',
       replacements: one(
         'core/election/new-epoch.js',
         'e.sync === null && awaitUnseen',
@@ -39,8 +42,8 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     },
   },
   {
-    name: 'I15 another standby is down, and clients write all the while',
-    why: 'the standby that is left would have to catch up with a position that moves on, and the epoch begin without it',
+    name: "I15 the master's worker restarts under write load while one standby is down",
+    why: 'the remaining standby would have to catch up with a moving position, so the epoch would begin without it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       farAway(stage, 'n2', 5);
@@ -64,7 +67,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     },
   },
   {
-    name: 'I20 the other node is restarted, and a moment later a connection to the witness is reset',
+    name: 'I20 a master claims while the other node is down, and its connection to the witness is reset',
     why: 'the claim gives that node T, and a vote that is lost for milliseconds would end a healthy master',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
@@ -90,20 +93,20 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a worker dies between writing the hold and the reload, and one walsender reads it',
+    name: 'I25 a worker dies between writing the commit hold and the reload, and one walsender reads the hold',
     why: 'every session shows the right names, and the only synchronous standby counts for nothing',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const server = stage.server('n1');
       server.alterSystem({ autoNames: holdNames });
-      // It was late for the reload before.
+      // That walsender was late for the previous reload.
       server.senders.find(({ name }) => name === 'n2')?.reload();
       restartWorker(stage);
       stage.untilDecision('n1', 'lease-kept');
       mustServe(stage, 30_000);
     },
     without: {
-      rule: 'a master writes its names, whatever shows, where a hold may have been written last',
+      rule: 'a master rewrites its standby names if the files may contain a commit hold',
       replacements: one('core/replication/master-sync.js', ' && !k.namesInDoubt', ''),
       shows: /^L1: /,
     },

@@ -1,4 +1,4 @@
-/** What pg_stat_replication shows of standbys that do not get anything (I10, I15, I25). */
+/** pg_stat_replication shows standbys as streaming that receive nothing (I10, I15, I25). */
 
 import { removeWal } from '../../faults/process-faults.js';
 import { targetOf } from '../../model/configuration.js';
@@ -11,13 +11,13 @@ const pointedAtOnce = one('core/roles/reconcile-standbys.js', 'mayConfirmFalsely
 
 export const misleadingWalsenders: readonly Scenario[] = [
   {
-    name: 'I15 a standby that went on with the old master counts for rows that it does not have',
-    why: 'it shows as streaming for a moment each time it asks, and what it has flushed is of the old timeline',
+    name: 'I15 a standby that went on with the old master seems to confirm cluster states that it does not have',
+    why: 'it shows as streaming for a moment at each attempt, and its flush position is on the old timeline',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       asksForOldTimeline(stage, 'n5', 'n2');
       stage.cut(['n1', 'n5'], ['n2', 'n3', 'n4']);
-      // Nobody acknowledges these; n5 gets them.
+      // Nobody acknowledges these commits, but n5 receives them.
       for (let i = 0; i < 300; i++) stage.write('n1');
       stage.untilMaster('n2');
       stage.writeThrough('n2');
@@ -25,7 +25,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
       stage.powerOff('n1', 'n3');
       stage.run(10_000);
       stage.heal('n5', ['n2', 'n4']);
-      // With n4 alone it is no majority, and must not go on without its standbys.
+      // n2 and n4 are no majority, so n2 must not go on without its standbys.
       for (let i = 0; i < 30; i++) {
         stage.run(1000);
         stage.write('n2');
@@ -37,8 +37,9 @@ export const misleadingWalsenders: readonly Scenario[] = [
       stage.untilAnyMaster(['n1', 'n3'], 180_000);
     },
     without: {
-      rule: 'nobody has flushed what was never sent to it',
-      // And a claim that gives its standbys no longer than a promotion: it asks for votes anew before it would go on without them.
+      rule: 'a standby cannot have flushed WAL that was never sent to it',
+      // The claim must also wait for its standbys no longer than a promotion. Otherwise it asks for votes
+      // again before it goes on without them.
       replacements: [
         ...one('core/model/types.js', 'sentLsn >= flushLsn', 'true'),
         ...one(
@@ -51,8 +52,8 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a standby that went on with the old master shows as streaming in most looks',
-    why: 'each of them would begin anew the time after which it is rewound',
+    name: 'I25 a standby that went on with the old master shows as streaming in most polls',
+    why: 'each such poll would restart the wait before its rewind',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       stage.server('n5').seemsToStream = true;
@@ -66,13 +67,13 @@ export const misleadingWalsenders: readonly Scenario[] = [
       stage.expectDecided('rejoined', 'n5');
     },
     without: {
-      rule: 'who lacks the promotion streams only while its replay gets on',
+      rule: 'a node that lacks the promotion counts as streaming only while its replay advances',
       replacements: one('core/roles/coming-back.js', '!lacksPromotion || stray.moves', 'true'),
       shows: /n5 decided rejoined/,
     },
   },
   {
-    name: 'I25 a host vanishes, and the standby that is left must be rewound before it can follow',
+    name: 'I25 a host vanishes, and the remaining standby must be rewound before it can follow',
     why: 'the connection to the host that vanished shows as streaming until wal_sender_timeout',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
@@ -86,25 +87,25 @@ export const misleadingWalsenders: readonly Scenario[] = [
       mustServe(stage, 105_000);
     },
     without: {
-      rule: 'who has been silent for T does not stream',
+      rule: 'a standby that has been silent for T does not count as streaming',
       replacements: [{ file: 'core/replication/established.js', find: '!isSilent(name)', replace: 'true' }],
       shows: /L1/,
     },
   },
   {
-    name: 'I12 the old master is back with more of its timeline as the next one dies',
-    why: 'it shows as following the third one for moments, and PostgreSQL would let commits go by what it says',
+    name: 'I12 the old master comes back with more WAL of its timeline just as its successor dies',
+    why: 'it briefly shows as following the third master, and PostgreSQL would release commits by its flush position',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
     play: backWithTail,
     without: {
-      rule: 'who is on a timeline before follows when this server sends to it',
+      rule: 'a node on an earlier timeline follows only when this server sends WAL to it',
       replacements: one('core/election/freeze.js', 'isOnEarlierTimeline(k, name)', 'false'),
       shows: /S2|S4/,
     },
   },
   {
-    name: 'I10 a member of R got more of the old timeline while the new master was cut off',
-    why: 'the new master claims anew, and what R was before its promotion was cut off says nothing of who can follow now',
+    name: 'I10 a member of R receives more of the old timeline while the new master is cut off',
+    why: 'the new master claims again, and its earlier R does not show which nodes can follow now',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       strayMember(stage);
@@ -114,7 +115,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
       writeOften(stage, 'n2', 3000);
     },
     without: {
-      rule: 'a claim leaves out of R who cannot follow',
+      rule: 'a claim leaves nodes out of R that cannot follow',
       replacements: one(
         'core/election/new-epoch.js',
         'withoutStrays(k, e, syncRowOf(registry))',
@@ -124,7 +125,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the same, and that member is out of reach while the new master claims',
+    name: 'I10 a member of R with more of the old timeline is unreachable while the new master claims',
     why: 'the connection to it still shows as streaming',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
@@ -138,7 +139,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
       writeOften(stage, 'n2', 6000);
     },
     without: {
-      rule: 'only who is in reach now is believed to follow',
+      rule: 'only a node that is reachable now counts as following',
       replacements: [
         ...one(
           'core/election/new-epoch.js',
@@ -151,8 +152,8 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the same, and the members that can follow lag for longer than T while it claims',
-    why: 'the set of before would be taken, and that member with it',
+    name: 'I10 a member of R has more of the old timeline, and the other members lag for longer than T while the new master claims',
+    why: 'the claim would fall back on the previous R, including that member',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const [late, lagMs] = [['n4', 'n5'], 18_000];
@@ -176,7 +177,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
       writeOften(stage, 'n2', 3000);
     },
     without: {
-      rule: 'who cannot follow is never let in again: the epoch begins degraded',
+      rule: 'a node that cannot follow is never let back into R: the epoch begins degraded',
       replacements: one(
         'core/election/new-epoch.js',
         '{ ...syncRowOf(basis), needed: 0 }',
@@ -186,12 +187,12 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
   },
   {
-    name: 'I12 a standby that is refused has said nothing yet when the candidate looks',
-    why: 'its walsender shows as streaming, and nothing that was flushed beyond what was sent',
+    name: 'I12 a standby that cannot follow has sent no reply yet when the candidate polls',
+    why: 'its walsender shows as streaming, and shows no flush position beyond what was sent',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
     play: (stage) => backWithTail(stage, 6),
     without: {
-      rule: 'who follows has said how much it has',
+      rule: 'a node follows only when it has reported its flush position',
       replacements: one(
         'core/replication/earlier-timeline.js',
         'hasFlushed(row, received)',
@@ -201,12 +202,12 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
   },
   {
-    name: 'I15 a dead walsender speaks for a member that cannot follow, in a claim',
+    name: 'I15 during a claim, a dead walsender reports for a member of R that cannot follow',
     why: 'it shows what that member had before it went on with the old timeline',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play: claimsWithDeadSender,
     without: {
-      rule: 'all that it has was sent from here',
+      rule: 'a node follows only if all its WAL was sent from here',
       replacements: one(
         'core/replication/earlier-timeline.js',
         'hasFlushed(row, received)',
@@ -216,19 +217,19 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
   },
   {
-    name: 'I15 a dead walsender speaks for a node that the claim has left out',
-    why: 'who streams and is near joins R',
+    name: 'I15 a dead walsender reports for a node that the claim has left out of R',
+    why: 'a standby that streams with little lag joins R',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play: claimsWithDeadSender,
     without: {
-      rule: 'who was seen on a timeline before joins R when it has flushed a row of this one',
+      rule: 'a node that was seen on an earlier timeline joins R only when it has flushed a cluster state of this one',
       replacements: one('core/replication/master-sync.js', '!isOnEarlierTimeline(k, name)', 'true'),
       shows: /S4/,
     },
   },
   {
-    name: 'I15 a member of the new R follows the master of before for a moment, whose claim comes to nothing',
-    why: 'its ballot is left over, and the new master would point it back while commits go by its word',
+    name: 'I15 a member of the new R briefly follows the old master, whose claim fails',
+    why: 'its ballot is left over, and the new master would re-point it while commits rely on its flush position',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const { network } = stage.cluster;
@@ -261,11 +262,15 @@ export const misleadingWalsenders: readonly Scenario[] = [
       for (const name of ['n4', 'n5']) stage.stallStream(name);
       writeOften(stage, 'n2', 5000);
     },
-    without: { rule: 'it leaves R before it is pointed here', replacements: pointedAtOnce, shows: /S4/ },
+    without: {
+      rule: 'such a member leaves R before it is re-pointed',
+      replacements: pointedAtOnce,
+      shows: /S4/,
+    },
   },
 ];
 
-/** The end of the connection by which n3 once followed never gets to n2. */
+/** n2 never learns that the connection through which n3 once followed has ended. */
 function claimsWithDeadSender(stage: Stage): void {
   stage.server('n3').seemsToStream = true;
   stage.server('n3').recovery.refusedAfterMs = 2000;

@@ -1,8 +1,11 @@
-/** Standbys that took the last file of the master of before from an archive, and confirm WAL that they cannot replay (I10, I15, P40). */
+/**
+ * A standby restores the old master's last WAL file from an archive and misses the timeline switch. It then
+ * confirms WAL that it cannot replay (I10, I15, P40).
+ */
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
 
-/** All read an archive, and `name` misses the branch of the next promotion while `steps` are played. */
+/** All servers read an archive. `name` misses the next timeline switch while `steps` runs. */
 function withBranchMissed(stage: Stage, name: string, steps: () => void): void {
   for (const { server } of stage.cluster.hosts) server.recovery.readsArchive = true;
   const { recovery } = stage.server(name);
@@ -32,8 +35,8 @@ const five = { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4)', neverMaster: ['n3', 'n
 
 export const missedTimelineSwitch: readonly Scenario[] = [
   {
-    name: 'I15 the only standby of a promotion misses its branch',
-    why: 'by pg_stat_replication the new epoch is on a majority',
+    name: 'I15 the only standby of a new master misses the timeline switch',
+    why: 'pg_stat_replication suggests that the new epoch is on a majority',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play: (stage) =>
       withBranchMissed(stage, 'n3', () => {
@@ -45,8 +48,8 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     without: without('who may have missed the branch has flushed nothing', 'core/replication/established.js'),
   },
   {
-    name: 'I15 one member of the new R misses its branch',
-    why: 'another one has the row, which is enough for ANY 1; but then commits go by either of them',
+    name: 'I15 one member of the new R misses the timeline switch',
+    why: 'another member has the cluster state, which satisfies ANY 1, but either member could then confirm commits',
     setting: five,
     play: (stage) =>
       withBranchMissed(stage, 'n3', () => {
@@ -62,8 +65,8 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     without: without('the names wait for every member that reads an archive', 'core/election/new-epoch.js'),
   },
   {
-    name: 'I15 a member misses its branch, and the worker that waited for it is started anew',
-    why: 'with all votes a claim keeps its epoch, and would set the names of the row',
+    name: 'I15 a member of R misses the timeline switch, and the worker that waited for it restarts',
+    why: 'a claim with all votes keeps its epoch, and would set the standby names of the cluster state',
     setting: five,
     play: (stage) =>
       withBranchMissed(stage, 'n3', () => {
@@ -73,7 +76,7 @@ export const missedTimelineSwitch: readonly Scenario[] = [
         stage.host('n1').guard.die();
         stage.server('n1').standbySignal = true;
         stage.server('n1').start();
-        stage.until('n2 has written its row', () => stage.row('n2').master === 'n2');
+        stage.until('n2 has written its cluster state', () => stage.row('n2').master === 'n2');
         stage.run(200);
         stage.host('n2').killWorker();
         stage.run(50);
@@ -83,8 +86,8 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     without: without('an epoch is kept only where its members took the branch', 'core/election/freeze.js'),
   },
   {
-    name: 'I10 a standby that was away misses the branch',
-    why: 'it streams and is close behind, so it would join R',
+    name: 'I10 a standby that was away during the failover misses the timeline switch',
+    why: 'the standby streams with little lag, so it would join R',
     setting: five,
     play: (stage) =>
       withBranchMissed(stage, 'n3', () => {
@@ -98,8 +101,9 @@ export const missedTimelineSwitch: readonly Scenario[] = [
         writeFor(stage, 'n2', 15);
       }),
     without: {
-      rule: 'who may have missed the branch does not join R',
-      // In the model it shows the timeline before, which keeps it out as well. A real one shows the new one.
+      rule: 'a standby that may have missed the timeline switch does not join R',
+      // In the model the standby shows the previous timeline, which also keeps it out of R. A real standby
+      // shows the new one.
       replacements: ['!mayHaveMissedBranch(k, name)', '!isOnEarlierTimeline(k, name)'].flatMap((rule) =>
         one('core/replication/master-sync.js', rule, 'true'),
       ),

@@ -1,4 +1,4 @@
-/** Nodes that are registered and have no vote: new ones, and those whose address was changed (I23). */
+/** Nodes that are registered but have no vote: new nodes, and nodes whose address has changed (I23). */
 import type { Voter } from '../../../../src/core/model/types.js';
 import { streamConninfo, voterOf } from '../../model/cluster.js';
 import { one, type Scenario, type Without } from '../scenario.js';
@@ -18,7 +18,7 @@ function register(stage: Stage, nodes: readonly Voter[], master = 'n1'): void {
   changeNodes(stage, (known) => [...known.filter(isOther), ...nodes], master);
 }
 
-/** The same server, to be reached by another address from now on. */
+/** Registers the same server under another address. */
 function move(stage: Stage, name: string, master: string): void {
   const known = stage.row(master).nodes.find((node) => node.name === name);
   stage.expect(`${name} is registered`, known !== undefined);
@@ -28,7 +28,7 @@ function move(stage: Stage, name: string, master: string): void {
   register(stage, [{ ...known, conninfo: voterOf(address, 'node', known.seqno).conninfo }], master);
 }
 
-/** n4 runs and streams, and is no node. Gives what it was registered as. */
+/** Removes n4, which keeps running and streaming. Returns its former registration. */
 function withoutN4(stage: Stage): Voter[] {
   const known = stage.row('n1').nodes.filter(({ name }) => name === 'n4');
   removeNodes(stage, 'n4');
@@ -40,7 +40,7 @@ function withoutN4(stage: Stage): Voter[] {
 
 const isVoter = (stage: Stage, name: string) => stage.row('n1').voters.some((voter) => voter.name === name);
 
-/** Something is wrong with the stream of n3, n2 gets a new address, sync is switched on, n1 is lost. */
+/** The stream of n3 is faulty. n2 gets a new address, sync is switched on, and n1 is lost. */
 function losesMasterAfterMove(stage: Stage, wish = 'ANY 1 (n1, n2, n3)'): void {
   stage.run(20_000);
   move(stage, 'n2', 'n1');
@@ -61,7 +61,7 @@ const noReplicasNeeded = one(
 );
 
 const anybodyJoins: Without = {
-  rule: 'only who votes is a member of R',
+  rule: 'only a voter is a member of R',
   replacements: one(
     'core/replication/master-sync.js',
     'if (voter === undefined || !isReplaced(registry, name))',
@@ -72,8 +72,8 @@ const anybodyJoins: Without = {
 
 export const nodesWithoutVote: readonly Scenario[] = [
   {
-    name: 'I23 a node is added, and the master is lost as soon as that one counts for anything',
-    why: 'an election holds voters only, and would wait for a member of R that is none',
+    name: 'I23 a node is added, and the master is lost as soon as that node is a voter or a member of R',
+    why: 'an election holds only voters, and would wait for a member of R that is not one',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
     play(stage) {
       register(stage, withoutN4(stage));
@@ -85,8 +85,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
     without: anybodyJoins,
   },
   {
-    name: 'I23 a node is added in the place of a lost one, the master is lost before it may vote, and the lost one is back',
-    why: 'a server that was just started votes for nobody, and two of three that do vote are there',
+    name: 'I23 a node is added to replace a lost one, the master is lost before it may vote, and the lost node returns',
+    why: 'a server that has just started gives no vote, and two of the three voters are present',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
     play(stage) {
       const n4 = withoutN4(stage);
@@ -108,8 +108,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
     without: anybodyJoins,
   },
   {
-    name: 'I23 the lost master gets a new address before it is back',
-    why: 'it has no vote by then, and gets one only when it streams: somebody has to bring it back first',
+    name: 'I23 a lost master gets a new address before it comes back',
+    why: 'it has no vote by then and gets one only when it streams, so it must rejoin first',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.powerOff('n1');
@@ -122,7 +122,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
       stage.until('n1 votes', votes, 120_000);
     },
     without: {
-      rule: 'who is registered comes back without a vote',
+      rule: 'a registered node rejoins even without a vote',
       replacements: one(
         'core/roles/standby.js',
         'voterNamed(k, k.settings.name) === undefined',
@@ -132,8 +132,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 the only standby gets a new address, and the witness is further away than it',
-    why: 'each change of R is missing on the witness for a moment, and the standby can leave the voters only while it is not',
+    name: 'I23 the only standby gets a new address, and the witness has a higher latency than the standby',
+    why: 'the witness briefly lacks each change of R, and the standby can leave the voters only while the witness is up to date',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const { hosts, network, witnesses } = stage.cluster;
@@ -161,8 +161,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 the only standby has a new address when synchronous replication is switched on, and the witness is away',
-    why: 'its vote is needed, so it cannot leave the voters, and commits have to wait for it all the same',
+    name: 'I23 the only standby has a new address when sync is switched on, and the witness is away',
+    why: 'its vote is needed, so it cannot leave the voters, and commits must still wait for it',
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       stage.cut('w1', ['n1', 'n2']);
@@ -183,8 +183,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 a standby has a new address, and the other one votes and does not stream, when sync is switched on',
-    why: 'its vote could be spared, and without a second log that gets the row it cannot leave the voters',
+    name: 'I23 sync is switched on while one standby has a new address and the other votes but does not stream',
+    why: 'its vote is not needed, but it cannot leave the voters unless another standby receives that cluster state',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stopsStreaming(stage, 'n3');
@@ -197,22 +197,22 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 the same, and the other one streams and flushes nothing',
-    why: 'its disk hangs: it gets the row, and has it not',
+    name: 'I23 sync is switched on while one standby has a new address and the other streams but flushes nothing',
+    why: "the other standby's disk hangs, so it receives the cluster state without storing it",
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.stallStream('n3');
       losesMasterAfterMove(stage, 'ANY 1 (n1, n2)');
     },
     without: {
-      rule: 'only who flushes gets rows',
+      rule: 'only a standby that flushes counts as receiving cluster states',
       replacements: one('core/replication/master-sync.js', 'flushed.has(one.name)', 'true'),
       shows: /one of n2, n3 is master/,
     },
   },
   {
-    name: 'I23 the same with two witnesses, one of which is away',
-    why: 'a witness that is away gets no row either',
+    name: 'I23 sync is switched on while one standby has a new address, the other does not stream, and one of two witnesses is away',
+    why: 'a witness that is away receives no cluster state either',
     setting: { nodes: 3, witnesses: 2, names: '' },
     play(stage) {
       stage.cut('w1', ['n1', 'n2', 'n3', 'w2']);
@@ -220,14 +220,14 @@ export const nodesWithoutVote: readonly Scenario[] = [
       losesMasterAfterMove(stage);
     },
     without: {
-      rule: 'only a witness whose vote is held gets rows',
+      rule: 'only a witness whose vote is held gets cluster states',
       replacements: one('core/replication/master-sync.js', 'held = heldVoters(k)', 'held = votersOf(k)'),
       shows: /one of n2, n3 is master/,
     },
   },
   {
     name: 'I23 a standby whose replay is paused gets a new address, and the master is lost',
-    why: 'by what it has replayed another server has its name',
+    why: 'by the cluster state that it has replayed, another server has its name',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.server('n2').recovery.paused = true;
@@ -241,14 +241,14 @@ export const nodesWithoutVote: readonly Scenario[] = [
       stage.untilMaster('n2', 120_000);
     },
     without: {
-      rule: 'who it is by now a server knows when it has replayed all it has',
+      rule: 'a server knows whether it was replaced only when it has replayed all its WAL',
       replacements: one('core/election/candidacy.js', ' || !isSettled(obs)', ''),
       shows: /n2 is master/,
     },
   },
   {
     name: 'I23 a node is registered while its replay is paused, and the master is lost',
-    why: 'its worker takes itself for nobody, and is the only one who could take over',
+    why: 'its worker believes that it is not registered, and no other node could take over',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       const n2 = stage.row('n1').nodes.filter(({ name }) => name === 'n2');
@@ -272,8 +272,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
   },
   {
-    name: 'I23 the host of a node is given up, another server gets its name, and the old one is back beside one that votes',
-    why: 'two servers would count one vote, each as its own, and two majorities could share nobody',
+    name: 'I23 another server gets the name of a node that was given up, and the old host comes back beside one voter',
+    why: 'two servers would each count the same vote as their own, so two majorities could be disjoint',
     setting: { nodes: 4, names: '' },
     play(stage) {
       const [spare] = withoutN4(stage);
@@ -298,13 +298,13 @@ export const nodesWithoutVote: readonly Scenario[] = [
       stage.writeAll();
       stage.boot('n3');
       stage.run(60_000);
-      // People make up their minds: the old one it is.
+      // The operator decides to keep the old host.
       stage.heal(['n1', 'n4'], ['n2', 'n3']);
       goBy('n4');
       register(stage, old);
     },
     without: {
-      rule: 'who was replaced does not stand for election',
+      rule: 'a replaced node does not stand for election',
       replacements: one('core/election/candidacy.js', 'if (!isAnotherByNow(k) &&', 'if (true &&'),
       shows: /S1/,
     },
@@ -334,7 +334,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
       stage.heal('n3', ['n1']);
     },
     without: {
-      rule: 'who is registered leaves a dead end without a vote',
+      rule: 'a registered node leaves a dead-end timeline even without a vote',
       replacements: one(
         'core/roles/standby.js',
         'else if (followsDeadEnd(k, turn, role, obs))',

@@ -1,6 +1,7 @@
 /**
- * A node lacks rows that witnesses have, and must not come to lead with the voters of before (I14, I23): not where people change the registry on it
- * until its own row has their version, nor where those witnesses are out of hand by the row of its epoch.
+ * A node lacks cluster states that the witnesses have, and must not lead with the former voters (I14, I23).
+ * That also holds if an operator's changes raise its own version to theirs, or if it loses those witnesses
+ * before it records its epoch.
  */
 import type { Voter } from '../../../../src/core/model/types.js';
 import { awaitsItsRow } from '../../model/promotion.js';
@@ -11,7 +12,7 @@ import { killWorkerAndGuard } from '../steps/guards.js';
 
 const names = 'ANY 1 (n1, n2)';
 
-/** Two nodes and w1. Gives the other witnesses, to be added later. */
+/** Leaves two nodes and w1. Returns the other witnesses, to be added later. */
 function withOneWitness(stage: Stage): readonly Voter[] {
   const spare = stage.row('n1').nodes.filter(({ kind, name }) => kind === 'witness' && name !== 'w1');
   removeNodes(stage, ...spare.map(({ name }) => name));
@@ -20,7 +21,10 @@ function withOneWitness(stage: Stage): readonly Voter[] {
   return spare;
 }
 
-/** `next` is taken out, and later takes the place of `former`; those that `lag` get none of these rows. */
+/**
+ * Removes `next`, and later adds it in place of `former`. The voters in `lag` get none of the later cluster
+ * states.
+ */
 function replaceWitness(stage: Stage, former: string, next: string, lag: readonly string[]): void {
   const spare = stage.row('n1').nodes.filter(({ name }) => name === next);
   const votes = (name: string) => stage.row('n1').voters.some((voter) => voter.name === name);
@@ -35,20 +39,23 @@ function replaceWitness(stage: Stage, former: string, next: string, lag: readonl
   stage.run(1000);
 }
 
-/** set_priority on n2. */
+/** Calls set_priority on n2. */
 function setPriority(stage: Stage, priority: number): void {
   const { server, mistakes } = stage.host('n2');
   if (awaitsItsRow(server) && !mistakes.has('rowless-takes-changes'))
     return stage.say('set_priority is refused');
-  stage.say('people set a priority on n2');
+  stage.say('an operator sets a priority on n2');
   changeNodes(stage, (nodes) => nodes.map((one) => (one.name === 'n2' ? { ...one, priority } : one)), 'n2');
 }
 
-/** n2 gets neither of the two rows by which w2 and w3 vote. Only n1 has the second one, and is lost. */
+/**
+ * n2 gets neither of the two cluster states that make w2 and w3 voters. Only n1 has the second one, and is
+ * lost.
+ */
 function twoWitnessesAreAdded(stage: Stage): void {
   const spare = withOneWitness(stage);
   const votes = (count: number) => (row: { voters: readonly Voter[] }) => row.voters.length === count;
-  // What is on its way still arrives.
+  // WAL that is already in transit still arrives.
   onWrite(
     stage,
     'n1',
@@ -80,7 +87,7 @@ const addedAndPromoted = (isChanged: boolean) => (stage: Stage) => {
 };
 
 const takesChanges: Without = {
-  rule: 'a promoted server takes no change of people before the row of its epoch',
+  rule: 'a promoted server accepts no operator change before it has recorded its epoch',
   replacements: [],
   inModel: ({ hosts }) => {
     for (const host of hosts) host.mistakes.add('rowless-takes-changes');
@@ -90,21 +97,21 @@ const takesChanges: Without = {
 
 export const outdatedVoterSets: readonly Scenario[] = [
   {
-    name: 'I23 witnesses are added, a node that lacks those rows is promoted, and the network splits',
-    why: 'the row of its epoch takes over the voters that the witnesses tell',
+    name: 'I23 witnesses are added, a node that lacks those changes is promoted, and the network splits',
+    why: "its new epoch takes the voters from the witnesses' cluster state",
     setting: { nodes: 2, witnesses: 3, names },
     play: addedAndPromoted(false),
   },
   {
-    name: 'I23 the same, and people change the registry once between the promotion and its row',
-    why: 'by the version that they make it is no newer than the row that it was elected by',
+    name: 'I23 a node that missed the addition of witnesses is promoted, and an operator changes the registry before its epoch is recorded',
+    why: 'after that change, the cluster state that elected it no longer seems newer than its own',
     setting: { nodes: 2, witnesses: 3, names },
     play: addedAndPromoted(true),
     without: takesChanges,
   },
   {
-    name: 'I23 a witness is replaced, a node that lacks those rows is promoted, its worker dies, and people change the registry there',
-    why: 'at the next election its own row passes for the newest, and the witness of before makes a majority',
+    name: 'I23 a node that missed the replacement of a witness is promoted, its worker dies, and an operator changes the registry there',
+    why: 'at the next election its own cluster state passes for the newest, and the former witness makes a majority',
     setting: { nodes: 2, witnesses: 2, names },
     play(stage) {
       replaceWitness(stage, 'w1', 'w2', ['n2']);
@@ -123,8 +130,8 @@ export const outdatedVoterSets: readonly Scenario[] = [
     without: takesChanges,
   },
   {
-    name: 'I23 the same, but people have promoted it in psql, beside a master that lives',
-    why: 'no ballot tells of that promotion',
+    name: 'I23 a node that missed the replacement of a witness is promoted in psql beside a live master, and its registry is changed',
+    why: 'no ballot records that promotion',
     setting: { nodes: 2, witnesses: 2, names },
     play(stage) {
       const { server } = stage.host('n2');
@@ -140,14 +147,14 @@ export const outdatedVoterSets: readonly Scenario[] = [
     without: takesChanges,
   },
   {
-    name: 'I14 the witness whose row a node is elected by is lost during the promotion, and a late vote keeps the lease',
-    why: 'the row of its epoch goes by the row that it was judged by, whoever is held by then',
+    name: 'I14 the witness whose cluster state elected a node is lost during the promotion, and a late vote keeps the lease',
+    why: 'the new epoch must build on the cluster state that the election used, whichever voters are held by then',
     setting: { nodes: 3, witnesses: 3, names, neverMaster: ['n3'] },
     play(stage) {
       const n2 = stage.server('n2');
       replaceWitness(stage, 'w2', 'w3', ['n2', 'w1']);
       stage.powerOff('n1');
-      // The vote of n3, which has those rows, comes when the election is decided.
+      // The vote of n3, which has those cluster states, comes after the election is decided.
       const goOn = waitsToPromote(n2.recovery);
       stage.at('n2', 'election-first', () => stage.cut('n2', 'n3'));
       stage.untilDecision('n2', 'promoting');
@@ -164,7 +171,7 @@ export const outdatedVoterSets: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 90_000, undefined, 500);
     },
     without: {
-      rule: 'the row of an epoch goes by none older than its election did',
+      rule: 'a new epoch builds on no older cluster state than its election used',
       replacements: one('core/election/freeze.js', 'e.judgedBy = registry;', ''),
       shows: /^S[123]: /,
     },

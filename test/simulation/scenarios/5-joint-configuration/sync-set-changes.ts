@@ -1,4 +1,7 @@
-/** Changes of the synchronous set: what was acknowledged before them (A1), and what the server really does (A2). */
+/**
+ * Changes of the synchronous set: commits acknowledged before the change (A1), and what the server really
+ * enforces (A2).
+ */
 
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -6,7 +9,7 @@ import { comesBack, degrade, writeOften } from '../steps/cluster.js';
 import { stallDisk } from '../steps/streams.js';
 
 const registryFirst: Without = {
-  rule: 'a change that strengthens goes under hold: the new set has flushed everything before the registry says so',
+  rule: 'a change that strengthens goes under the commit hold: the new set has flushed everything before the registry says so',
   replacements: one(
     'core/replication/sync-plan.js',
     "return { path: 'under-hold', target: desired };",
@@ -17,7 +20,10 @@ const registryFirst: Without = {
 
 const noRest = one('core/roles/standby.js', 'restUnderHold(k, turn, role, obs);', '');
 
-/** The master acknowledges nothing by names that its registry does not say yet. */
+/**
+ * Waits until the master starts a sync change and abandons it. Meanwhile it acknowledges nothing by the new
+ * standby names.
+ */
 function untilAbandoned(stage: Stage): void {
   stage.untilDecision('n1', 'sync-change');
   stage.untilDecision('n1', 'sync-change-abandoned');
@@ -25,8 +31,8 @@ function untilAbandoned(stage: Stage): void {
 
 export const syncSetChanges: readonly Scenario[] = [
   {
-    name: 'A1 a member that alone has a commit is removed from the names',
-    why: 'the new set was promised only what is acknowledged after the change',
+    name: 'A1 a member that alone has a commit is removed from the standby names',
+    why: 'the new set is promised only the commits acknowledged after the change',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       stage.stallStream('n2');
@@ -42,7 +48,7 @@ export const syncSetChanges: readonly Scenario[] = [
   },
   {
     name: 'A1 k is raised while a commit is on one member only',
-    why: 'a single frozen member would be enough for two acknowledgements that never were',
+    why: 'one re-pointed member would then be enough, although the commit never had two confirmations',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       stage.stallStream('n3');
@@ -57,7 +63,7 @@ export const syncSetChanges: readonly Scenario[] = [
     without: { ...registryFirst, shows: /^S4: commit \d+ on n1 is on 1 of/ },
   },
   {
-    name: 'A1 degraded is left while the returning standby lacks what was acknowledged meanwhile',
+    name: 'A1 degraded mode ends while the returning standby lacks the commits acknowledged meanwhile',
     why: 'leaving degraded adds members and raises k at once',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
     play(stage) {
@@ -66,7 +72,7 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.run(100);
       stage.expectOn(commit, ['n1', 'n4', 'n5']);
       comesBack(stage, 'n3');
-      // From here on the disk of n3 stands still.
+      // From here on, the disk of n3 hangs.
       stage.stallStream('n3');
       stage.writeThrough('n1');
       untilAbandoned(stage);
@@ -78,8 +84,8 @@ export const syncSetChanges: readonly Scenario[] = [
     without: registryFirst,
   },
   {
-    name: 'A1 the new epoch names a member that lags, and its worker reads so before its server has it',
-    why: 'what a worker read on a server that is gone since is on no majority, and promises what nobody has',
+    name: 'A1 the new epoch names a lagging member, whose worker reads that before its server receives it',
+    why: 'a cluster state read on a server that has since died is on no majority, and promises commits that no node has',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const late = ['n3', 'n4', 'n5'];
@@ -95,7 +101,7 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.untilBlockedOn('n3', 'n2');
     },
     without: {
-      rule: 'an election is judged by the rows in its own WAL and on the witnesses it holds',
+      rule: 'an election is judged by the cluster states in its own WAL and on the witnesses it holds',
       replacements: one(
         'core/election/freeze.js',
         'const registry = rowInForce(k, obs.registry);',
@@ -113,7 +119,7 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.server('n1').crash('kill -9');
       let slipped = false;
       stage.at('n2', 'promoted', () => {
-        // n3 can acknowledge nothing: the epoch cannot be on a majority.
+        // n3 can confirm nothing, so the epoch cannot reach a majority.
         stage.cut('n2', 'n3');
         const commit = stage.write('n2');
         slipped = commit.acknowledged;
@@ -124,18 +130,18 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.heal('n2', 'n3');
     },
     without: {
-      rule: 'hold is the resting value of every standby',
+      rule: 'every standby rests under the commit hold',
       replacements: [
         { file: 'core/roles/reconcile-standbys.js', find: "isHeld ? holdNames : ''", replace: "''" },
-        // Its own worker would see to it.
+        // Otherwise the standby's own worker would set the hold.
         ...noRest,
       ],
       shows: /^S4: n2 acknowledged without waiting/,
     },
   },
   {
-    name: 'I19 synchronous replication is switched on while the master’s worker cannot reach a standby that streams',
-    why: 'nobody else would put it under hold before it is promoted, and then its checkpointer may be late',
+    name: 'I19 sync is switched on while the master’s worker cannot reach a standby that streams',
+    why: 'nobody else would put it under the commit hold before it is promoted, and then its checkpointer may be late',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       const { server } = stage.host('n2');
@@ -166,14 +172,14 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.heal('n2', 'n3');
     },
     without: {
-      rule: 'a standby puts itself under hold when its own row wishes sync',
+      rule: 'a standby sets its own commit hold when its cluster state has sync configured',
       replacements: noRest,
       shows: /^S4: n2 acknowledged without waiting/,
     },
   },
   {
     name: 'I19 a degraded master dies with its worker, and the next worker finds its server dead',
-    why: 'its names are empty, and that worker knows of no wish when it fences the server',
+    why: 'its standby names are empty, and that worker does not know that sync is configured when it fences the server',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.powerOff('n2');
@@ -182,14 +188,14 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.powerOff('n1');
       const { host, server } = { host: stage.host('n1'), server: stage.server('n1') };
       host.powerOn();
-      // From its first checkpoint on.
+      // The checkpointer is busy from its first checkpoint on.
       server.checkpointerBusyUntil = stage.now + 120_000;
       host.startWorker();
       stage.until('its server is up again', () => server.life === 'up');
       stage.boot('n2');
       let slipped = false;
       stage.at('n1', 'promoted', () => {
-        // Nobody can acknowledge anything: the epoch cannot be on a majority.
+        // No standby can confirm anything, so the epoch cannot reach a majority.
         stage.isolate('n1');
         slipped = stage.write('n1').acknowledged;
       });
@@ -199,7 +205,7 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.heal('n1');
     },
     without: {
-      rule: 'a server that is fenced by a worker that knows no registry is put under hold',
+      rule: 'a server that is fenced by a worker that knows no registry is put under the commit hold',
       replacements: one(
         'core/own-server/own-server.js',
         'k.registry === null || k.registry.syncWished > 0',
@@ -209,7 +215,7 @@ export const syncSetChanges: readonly Scenario[] = [
     },
   },
   {
-    name: 'A2 the checkpointer is in long fsyncs when degraded is left',
+    name: 'A2 the checkpointer is in long fsyncs when degraded mode ends',
     why: 'SHOW has the new names at once, and commits do not wait',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
     play(stage) {
@@ -229,7 +235,7 @@ export const syncSetChanges: readonly Scenario[] = [
     },
   },
   {
-    name: 'A2 a walsender that has not reloaded lets a commit go by the old k',
+    name: 'A2 a walsender that has not reloaded releases a commit by the old k',
     why: 'each walsender has its own copy of k, and ANY shows priority 1 for every k',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
@@ -249,14 +255,14 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.expect('two are asked for', stage.row('n1').syncNeeded === 2);
     },
     without: {
-      rule: 'the hold is proven: no walsender counts any more',
+      rule: 'the commit hold is proven only when no walsender counts any more',
       replacements: one('core/replication/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
       shows: /^S4: /,
     },
   },
   {
-    name: 'the first synchronous set is given up while it is changed to',
-    why: 'its hold would stay for ever: where nothing is managed nobody compares names',
+    name: 'the change to the first synchronous set is abandoned, and sync is switched off again',
+    why: 'the commit hold would stay for ever, because no standby names are compared while sync is not managed',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.stallStream('n2');
@@ -273,8 +279,8 @@ export const syncSetChanges: readonly Scenario[] = [
     },
   },
   {
-    name: 'I8 a reset of the hold is in the files of a standby, its reload got lost, and that standby is promoted',
-    why: 'the hold shows there, and the next reload takes it away: that of the promotion itself',
+    name: 'I8 a standby is promoted while a reset of the commit hold is in its files but was never reloaded',
+    why: 'the hold still shows, and the reload of the promotion itself would lift it',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', onlyOnMaster: true },
     play(stage) {
       stage.run(5000);
@@ -290,7 +296,7 @@ export const syncSetChanges: readonly Scenario[] = [
       stage.run(1000);
     },
     without: {
-      rule: 'a promotion writes the hold, whatever shows',
+      rule: 'a promotion writes the commit hold even if it already shows',
       replacements: one('core/election/promotion.js', 'willSync(k, e) ? holdNames : null', 'null'),
       shows: /^S[124]: /,
     },

@@ -6,7 +6,7 @@ import type { Stage } from '../stage.js';
 import { changeNodes, mustServe, removeNode, removeNodes } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
-/** n4 is a server without a place; then it streams as n3, as one that is made to take the place of n3 (pgkeeper clone). */
+/** n4 is removed, and then streams as n3, like a server that is prepared to replace n3 (pgkeeper clone). */
 function takesNameOfN3(stage: Stage): void {
   removeNodes(stage, 'n4');
   stage.until('three voters', () => stage.row('n1').voters.length === 3);
@@ -18,7 +18,7 @@ function takesNameOfN3(stage: Stage): void {
   stage.run(20_000);
 }
 
-/** n3 is to be reached where another server is. */
+/** Registers n3 under the address of another server. */
 function readdress(stage: Stage, address: string, master = 'n1'): void {
   const { conninfo } = voterOf(address, 'node', 3);
   changeNodes(
@@ -28,7 +28,7 @@ function readdress(stage: Stage, address: string, master = 'n1'): void {
   );
 }
 
-/** A connection to each server takes so long from elsewhere, ms; null = it fails. */
+/** Delays remote connections to each server by `handshakeMs`. null makes them fail. */
 function connectingTakes(stage: Stage, handshakeMs: (server: string) => number | null): void {
   for (const { server } of stage.cluster.hosts) {
     const accept = server.accept.bind(server);
@@ -41,7 +41,10 @@ function connectingTakes(stage: Stage, handshakeMs: (server: string) => number |
   }
 }
 
-/** Behind the cut no row is confirmed, which would hide the mistake; a cut that comes a moment later would not. */
+/**
+ * No cluster state is confirmed behind the cut, which would hide the mistake. A slightly later cut would not
+ * hide it.
+ */
 const anyAddress = [
   ...one(
     'core/history/same-voter.js',
@@ -52,7 +55,10 @@ const anyAddress = [
 ];
 const atOnce = one('core/replication/membership.js', 'canWait && !canSpare(k, changed)', 'false');
 
-/** Its host is moved: down meanwhile, and told of already. Gives the way back. */
+/**
+ * The host of n3 is being moved: it is down, and its new address is already registered. The returned function
+ * undoes that.
+ */
 function moveN3(stage: Stage): () => void {
   const tell = (address: string, master: string) => readdress(stage, address, master);
   stage.powerOff('n3');
@@ -81,8 +87,8 @@ const cutWhileN3Moves: Pick<Scenario, 'play' | 'without'> = {
 
 export const voterChanges: readonly Scenario[] = [
   {
-    name: 'I23 a node is added again at another address before the worker of the master has acted',
-    why: 'its old server still votes, and two majorities that share nobody would be made in one step',
+    name: "I23 a node is added again at another address before the master's worker has acted on its removal",
+    why: 'its old server still votes, so one step would create two disjoint majorities',
     setting: { nodes: 4, names: '', neverMaster: ['n3', 'n4'] },
     play(stage) {
       takesNameOfN3(stage);
@@ -96,8 +102,8 @@ export const voterChanges: readonly Scenario[] = [
     without: { rule: 'a node at another address is another voter', replacements: anyAddress, shows: /S1/ },
   },
   {
-    name: 'I23 the conninfo of a node is changed, and leads to another server',
-    why: 'the same in one statement, as people do it who have moved a node',
+    name: 'I23 the conninfo of a node is changed to lead to another server',
+    why: 'its old server still votes, so one statement would create two disjoint majorities',
     setting: { nodes: 4, names: '', neverMaster: ['n3', 'n4'] },
     play(stage) {
       takesNameOfN3(stage);
@@ -109,8 +115,8 @@ export const voterChanges: readonly Scenario[] = [
     without: { rule: 'a node at another address is another voter', replacements: anyAddress, shows: /S1/ },
   },
   {
-    name: 'I25 every conninfo is changed in one statement, and none of them leads anywhere',
-    why: 'a session begins anew with its conninfo, and a master that loses all of them is fenced: then nobody can correct them',
+    name: 'I25 one statement changes every conninfo, and none of the new ones works',
+    why: 'a new conninfo restarts the session, and a master that loses all sessions is fenced before anybody can correct them',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const isWrong = (name: string) =>
@@ -133,7 +139,7 @@ export const voterChanges: readonly Scenario[] = [
     },
   },
   {
-    name: 'I26 every conninfo is changed in one statement, and connections take 50 ms',
+    name: 'I26 one statement changes every conninfo, and connections take 50 ms',
     why: 'two votes that are away at once are a majority',
     setting: { nodes: 3, names: '' },
     play(stage) {
@@ -170,20 +176,20 @@ export const voterChanges: readonly Scenario[] = [
     },
   },
   {
-    name: 'I1 one of three nodes gets a new address, where it is not yet, and the other two lose each other',
-    why: 'two voters that are left for a while are no cluster of two nodes, which keeps no guarantee',
+    name: 'I1 one of three nodes gets a new address before it is there, and the other two are cut off from each other',
+    why: 'a cluster that briefly has two voters must not act as a two-node cluster, which keeps no guarantee',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     ...cutWhileN3Moves,
   },
   {
-    name: 'I1 the same with sync off',
-    why: 'two voters that are left for a while are no cluster of two nodes, which keeps no guarantee',
+    name: 'I1 sync off: one of three nodes gets a new address before it is there, and the other two are cut off from each other',
+    why: 'a cluster that briefly has two voters must not act as a two-node cluster, which keeps no guarantee',
     setting: { nodes: 3, names: '' },
     ...cutWhileN3Moves,
   },
   {
-    name: 'I16 one standby is down, and the conninfo of the other one gets a port',
-    why: 'it streams all the while: commits must go on to wait for it',
+    name: 'I16 one standby is down, and the conninfo of the other one gets a hostaddr',
+    why: 'that standby streams all the time, so commits must keep waiting for it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.powerOff('n3');
@@ -204,7 +210,7 @@ export const voterChanges: readonly Scenario[] = [
       stage.untilAnyMaster(['n2', 'n3'], 120_000);
     },
     without: {
-      rule: 'who is to be replaced stays in R while it streams and cannot leave the voters',
+      rule: 'a node that is to be replaced stays in R while it streams and cannot leave the voters',
       replacements: one(
         'core/replication/master-sync.js',
         '(canLeave(k, m, name) || !isStillHere(k, obs, name))',

@@ -1,4 +1,6 @@
-/** A standby is promoted by hand and writes more WAL than the others have. Its timeline is not "ahead" for that (I13). */
+/**
+ * A standby is promoted by hand and writes more WAL than the others have. That does not put it ahead (I13).
+ */
 import { fileBytes } from '../../model/replication.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -44,7 +46,7 @@ export const manualPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I13 sync is off, a standby is promoted by hand, and the master dies',
+    name: 'I13 sync off: a standby is promoted by hand, and the master dies',
     why: 'its log is the longer one and on the later timeline, and it lacks what the other standby has',
     setting: { nodes: 3, names: '' },
     play: expectSuccessor,

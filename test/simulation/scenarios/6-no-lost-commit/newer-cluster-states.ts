@@ -1,4 +1,4 @@
-/** A node has a newer row than the one that a decision goes by, and must not be passed over (I13). */
+/** A node has a newer cluster state than the one that an election uses, and must not be bypassed (I13). */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -7,7 +7,7 @@ import { forkUnknown } from './manual-promotions.js';
 
 const ignoresNewerState = one('core/election/overtaken.js', 'hasNewerQuorums(theirs, row)', 'false');
 
-/** n2, cut off. It has the longest log when its worker fences it. */
+/** n2 is cut off and promoted in psql. It has the longest log when its worker fences it. */
 function promotedInPsql(stage: Stage): void {
   stage.isolate('n2');
   stage.server('n2').recovery.requestPromotion();
@@ -18,8 +18,8 @@ function promotedInPsql(stage: Stage): void {
 
 export const newerClusterStates: readonly Scenario[] = [
   {
-    name: 'I13 two promotions without a row have one number, and the master kept its place in between',
-    why: 'they have the same promotion before them, and the longer log is the one that lacks an epoch',
+    name: 'I13 two unrecorded promotions have the same timeline number, and the master was re-elected between them',
+    why: 'both follow the same earlier promotion, and the longer log lacks an epoch',
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       promotedWithOneFollower(stage);
@@ -39,14 +39,14 @@ export const newerClusterStates: readonly Scenario[] = [
       stage.run(120_000);
     },
     without: {
-      rule: 'ends without a row are of no reign: the epoch comes first',
+      rule: 'unrecorded promotions are compared by epoch first',
       replacements: [...one('core/history/ranking.js', '!a.unrecorded &&', ''), ...ignoresNewerState],
       shows: /S2|S3/,
     },
   },
   {
-    name: 'I13 a member of R is promoted in psql while it is cut off, and the master gives it up and is lost',
-    why: 'its timeline is the later one, and by its own row it has every commit',
+    name: 'I13 a member of R is promoted in psql while it is cut off, and the master drops it from R and is lost',
+    why: 'it has the later timeline, and by its own cluster state it has every commit',
     setting: { nodes: 3, names: 'ANY 2 (n1, n2, n3)' },
     play(stage) {
       promotedInPsql(stage);
@@ -56,14 +56,14 @@ export const newerClusterStates: readonly Scenario[] = [
       mustServe(stage, 180_000);
     },
     without: {
-      rule: 'who has a newer row is not of the majority of a candidate without one',
+      rule: 'a voter with a newer cluster state does not count for a candidate with an unrecorded promotion',
       replacements: [...ignoresNewerState, ...forkUnknown],
       shows: /S2|S3/,
     },
   },
   {
     name: 'I23 a standby is promoted in psql, and two voters are added while it is away',
-    why: 'it would be elected by five voters, and go on with a majority of the three in its own row',
+    why: 'five voters would elect it, and it would go on with a majority of the three in its own cluster state',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const added = stage.row('n1').nodes.filter(({ name }) => /n[45]/.test(name));
@@ -85,7 +85,7 @@ export const newerClusterStates: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 150_000, undefined, 200);
     },
     without: {
-      rule: 'who has a newer row with other voters is not of the majority of a candidate without one',
+      rule: 'a voter with a newer set of voters does not count for a candidate with an unrecorded promotion',
       replacements: [
         ...one('core/history/ranking.js', 'hasOtherVoters(registry, row)', 'false'),
         ...forkUnknown,
@@ -95,7 +95,7 @@ export const newerClusterStates: readonly Scenario[] = [
   },
   {
     name: 'I25 a standby is promoted in psql and written to, a voter is removed, and the master is lost',
-    why: 'the longer log may not lead, so nobody may wait for it',
+    why: 'the node with the longer log may not lead, so no candidate may wait for it',
     setting: { nodes: 4, names: '' },
     play(stage) {
       promotedInPsql(stage);

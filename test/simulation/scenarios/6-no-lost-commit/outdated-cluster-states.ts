@@ -1,4 +1,4 @@
-/** What is judged by a row or a look that is not the last one, with synchronous replication on all the while (I8, I13, I16, I17). */
+/** With sync on, a decision rests on a cluster state or a poll that is not the latest (I8, I13, I16, I17). */
 
 import { one, type Scenario } from '../scenario.js';
 import {
@@ -15,8 +15,8 @@ import { pausesReplay, stallDisk } from '../steps/streams.js';
 
 export const outdatedClusterStates: readonly Scenario[] = [
   {
-    name: 'I17 the master of before has kept its place, crashes, and meets the promotion that it passed by before it has replayed its own row',
-    why: 'a claim leaves no ballot on its own server, and a fenced server left for a rejoin without knowing its last row',
+    name: 'I17 a re-elected master crashes, and meets the promotion that it bypassed before it has replayed its own cluster state',
+    why: 'a claim leaves no ballot on the local server, so the fenced server would rejoin without knowing its last cluster state',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       const server = stage.server('n1');
@@ -26,7 +26,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       stage.untilMaster('n1');
       stage.writeThrough('n1');
       stage.powerOff('n1', 'n3');
-      // It takes connections long before the end of its WAL.
+      // The server accepts connections long before it has replayed all its WAL.
       server.readsWalMs = 60_000;
       workerStartsServer(stage, 'n1');
       stage.until('n1 starts', () => server.life === 'starting');
@@ -36,7 +36,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       stage.untilAnyMaster(['n1', 'n2'], 200_000);
     },
     without: {
-      rule: 'nobody leaves for a source under hold before it has replayed all it has',
+      rule: 'a node replays all its WAL before it rejoins from a source under the commit hold',
       replacements: one(
         'core/roles/coming-back.js',
         'theirs.names === holdNames && !(isSettled(ours) || ours.waitsForWal)',
@@ -46,8 +46,8 @@ export const outdatedClusterStates: readonly Scenario[] = [
     },
   },
   {
-    name: 'I16 a vote comes late, from a voter that has just confirmed a row which the candidate flushed after its last look',
-    why: 'whoever takes the votes later looks later at those voters only',
+    name: 'I16 a vote comes late, from a voter that has just confirmed a cluster state which the candidate flushed after its last poll',
+    why: 'a late vote would cause a new poll of that voter only',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const replays = pausesReplay(stage.server('n5'));
@@ -55,7 +55,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       stage.run(100);
       stage.resetStream('n5');
       stage.cluster.world.after(10_000, replays);
-      // Both ask for their stream again soon; with the default of 5 s it is luck.
+      // Both reconnect quickly. With the default of 5 s the outcome would depend on luck.
       for (const name of ['n2', 'n4']) {
         const { recovery } = stage.server(name);
         recovery.configuration = { ...recovery.configuration, shortRetry: true };
@@ -64,7 +64,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       stage.at('n2', 'votes-held', () => {
         stage.cut('n2', 'n4');
         stage.endSessionOn('n4', 'n2');
-        // The streams come back, new sessions do not, and so nobody listens there.
+        // The streams come back but new sessions do not, so no worker listens on n1.
         isFull(stage, 'n1', 2000);
         stage.host('n2').listensTo = null;
         stage.heal('n1', 'n4');
@@ -73,7 +73,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       seemsDead(stage, 'n1', ['n2', 'n3', 'n4']);
       stage.untilDecided('n2', 'votes-held', 3000);
       stage.run(400);
-      // Its heartbeat on the own server.
+      // Triggers n2's regular poll of its local server.
       stage.host('n2').hint();
       stage.run(20);
       stage.server('n1').alterSystem({ userNames: 'ANY 1 (n2, n4)' });
@@ -93,14 +93,14 @@ export const outdatedClusterStates: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 6000);
     },
     without: {
-      rule: 'every held voter is looked at after the last of the votes came',
+      rule: 'every held voter is polled after the last vote was granted',
       replacements: one('core/election/election-round.js', '...grants', 'link.vote.grantedAt'),
       shows: /S1|S2/,
     },
   },
   {
-    name: 'I8 a claim whose hold takes no effect writes its row by the witnesses, and claims again',
-    why: 'above its own row the ballot of the promotion is none to wonder at',
+    name: 'I8 a claim whose commit hold has no effect establishes its cluster state through the witnesses, and claims again',
+    why: 'its own newer cluster state would explain away the ballot of the promotion',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       promotedAndCutOff(stage);
@@ -108,7 +108,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       stage.server('n1').filesAreBroken = true;
       const commit = stage.write('n1');
       const hasRow = () => stage.row('n1').epoch > 1;
-      stage.until('n1 has a row, or is fenced', () => hasRow() || !stage.server('n1').writable);
+      stage.until('n1 has a cluster state, or is fenced', () => hasRow() || !stage.server('n1').writable);
       if (hasRow()) {
         restartWorker(stage);
         stage.until('the commit is acknowledged', () => commit.acknowledged);
@@ -119,14 +119,14 @@ export const outdatedClusterStates: readonly Scenario[] = [
       stage.untilMaster('n2', 200_000);
     },
     without: {
-      rule: 'a claim that may point nobody writes no row either',
+      rule: 'a claim that may point nobody writes no cluster state either',
       replacements: one('core/election/freeze.js', 'wouldAcknowledge(k, e) ||', ''),
       shows: /S2/,
     },
   },
   {
-    name: 'I15 a claim keeps an epoch whose R has not flushed its row, and a witness takes the place of a node',
-    why: 'there was no witness to tell that the promise was never seen to hold',
+    name: 'I15 a claim keeps an epoch whose R has not flushed the cluster state, and a witness replaces a node',
+    why: 'the cluster had no witness to show that the promise was never verified',
     setting: { nodes: 3, witnesses: 1, names: 'ANY 1 (n2, n3)', neverMaster: ['n1'] },
     play(stage) {
       const [n1, n2] = [stage.server('n1'), stage.host('n2')];
@@ -137,7 +137,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
       const flushes = stallDisk(stage.server('n3'));
       stage.cluster.world.after(150_000, flushes);
       stage.writeThrough('n1');
-      // Its people make the master a standby.
+      // An operator restarts the master as a standby.
       n1.stop(() => {
         n1.standbySignal = true;
         n1.start();

@@ -1,4 +1,7 @@
-/** A standby whose replay lags by files, and whose WAL receiver meets the end of its timeline meanwhile (I12, I13, P45). */
+/**
+ * A standby's replay lags by whole WAL files, and its WAL receiver reaches the end of its timeline meanwhile
+ * (I12, I13, P45).
+ */
 import { ballotOf } from '../../../../src/core/history/ballot.js';
 import { targetOf } from '../../model/configuration.js';
 import { WalReceiver } from '../../model/replication.js';
@@ -8,8 +11,9 @@ import { crashesForGood, isFull } from '../steps/cluster.js';
 import { pausesReplay } from '../steps/streams.js';
 
 /**
- * For so long it does not replay all it has, and gets nothing of a later timeline. Just after it was pointed at somebody it comes to the next
- * file, and there it starts a receiver. Where the one before has met the end of the timeline, only what the new one brings shows as received.
+ * For `forMs` the standby does not replay all its WAL, and receives nothing of a later timeline. Just after
+ * it is re-pointed, replay reaches the next file and starts a new receiver. If the previous receiver reached
+ * the end of the timeline, only the WAL of the new receiver shows as received.
  */
 function lagsByFiles(stage: Stage, name: string, forMs: number): void {
   const server = stage.server(name);
@@ -43,7 +47,7 @@ function lagsByFiles(stage: Stage, name: string, forMs: number): void {
   });
 }
 
-/** The core that points a standby under an open ballot whatever it has left to replay. */
+/** A core that re-points a standby with an open ballot, however much it has left to replay. */
 export const pointsBeforeReplay = one(
   'core/election/freeze-node.js',
   'mayShowTooLittle(link, link.obs, e.epoch)',
@@ -52,7 +56,10 @@ export const pointsBeforeReplay = one(
 
 const pointsWhoHasMore = one('core/election/freeze-node.js', 'hasMoreUnreplayed(link.obs, own)', 'false');
 
-/** n4 is cut off with a commit yet to replay. When it stands it points the others at itself while it replays that, and compares afterwards. */
+/**
+ * n4 is cut off with a commit left to replay. When it stands, it re-points the others during that replay and
+ * compares afterwards.
+ */
 function nextCandidateHasLess(stage: Stage): void {
   const next = stage.server('n4');
   next.recovery.paused = true;
@@ -67,8 +74,8 @@ function nextCandidateHasLess(stage: Stage): void {
 
 export const slowReplay: readonly Scenario[] = [
   {
-    name: 'I13 the only synchronous standby lags in its replay, has followed a promotion that is lost, and the next candidate has less',
-    why: 'streaming from that candidate it shows no more than that one has, and seems to have replayed everything',
+    name: 'I13 the only synchronous standby lags in replay and has followed a lost promotion, and the next candidate has less WAL',
+    why: 'once it streams from that candidate it shows no more WAL than the candidate, and seems to have replayed everything',
     setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n3'] },
     play(stage) {
       lagsByFiles(stage, 'n3', 80_000);
@@ -85,14 +92,14 @@ export const slowReplay: readonly Scenario[] = [
       stage.writeThrough('n4');
     },
     without: {
-      rule: 'who was counted in an election that no row tells of replays all it has before it is pointed again',
+      rule: 'a node that took part in an unrecorded election replays all its WAL before it is re-pointed',
       replacements: [...pointsBeforeReplay, ...pointsWhoHasMore],
       shows: /S2/,
     },
   },
   {
-    name: 'I13 the only synchronous standby lags in its replay, and meets the promotion of its own master without any ballot',
-    why: 'the master of before is elected again without its vote, at the address that it streams from',
+    name: 'I13 the only synchronous standby lags in replay, and meets a new promotion of its own master without any ballot',
+    why: "the old master is elected again without that standby's vote, at the address from which the standby streams",
     setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n2', 'n3'] },
     play(stage) {
       const slow = stage.server('n3');
@@ -100,7 +107,7 @@ export const slowReplay: readonly Scenario[] = [
       recovery.scheduleReplay = () => undefined;
       nextCandidateHasLess(stage);
       stage.resetStream('n4');
-      // As a new password or the name of a slot: the receiver goes on, and is started anew at the next file (P8, P45).
+      // Like a new password or slot name: the receiver goes on, and restarts at the next file (P8, P45).
       slow.alterSystem({ primaryConninfo: `${slow.configuration.primaryConninfo} connect_timeout=10` });
       slow.reload();
       stage.run(200);
@@ -113,7 +120,7 @@ export const slowReplay: readonly Scenario[] = [
       master.crash('kill -9');
       stage.endSessionOn('n3', 'n1');
       stage.until('n1 is a standby', () => master.life === 'up' && master.inRecovery);
-      // That next file.
+      // Replay reaches that next file.
       recovery.endReceiver('re-pointed');
       recovery.receiver = new WalReceiver(slow, recovery.configuration.primaryConninfo);
       recovery.receiver.connect();
@@ -128,18 +135,19 @@ export const slowReplay: readonly Scenario[] = [
       stage.heal('n4');
       stage.untilMaster('n4', 120_000);
       stage.writeThrough('n4');
-      // Before n1, which its files name: that one may else be copied by the time it starts (docs/internals/gaps.md).
+      // n2 boots before n1, which its files name. Otherwise n1 may have been copied by the time n2 starts
+      // (docs/internals/gaps.md).
       stage.boot('n2');
       stage.run(20_000);
     },
     without: {
-      rule: 'who has more than the candidate, and has not replayed it, is not pointed at that one',
+      rule: 'a node with more unreplayed WAL than the candidate is not re-pointed to it',
       replacements: pointsWhoHasMore,
       shows: /S2/,
     },
   },
   {
-    name: 'I25 the first round of an election is given up, and the replay of a voter that is needed stands still',
+    name: 'I25 the first round of an election is abandoned, and replay stalls on a voter that is needed',
     why: 'the next round waits for that replay, and must say so',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {

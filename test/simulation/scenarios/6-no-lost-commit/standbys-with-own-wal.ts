@@ -1,11 +1,17 @@
-/** A standby that people once start without standby.signal: it writes WAL of its own on the timeline of its master (I13, I17). */
+/**
+ * An operator once starts a standby without standby.signal, so it writes WAL of its own on its master's
+ * timeline (I13, I17).
+ */
 import { fileBytes } from '../../model/replication.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 
 const names = 'ANY 1 (n1, n2, n3)';
 
-/** They see their mistake, stop it, which with archive_mode begins a new file, and put the signal back. Its worker is away all the while. */
+/**
+ * The operator notices the mistake, stops the server and puts the signal back. With archive_mode, the stop
+ * begins a new WAL file. The worker is away all the time.
+ */
 function startedAsMasterOnce(stage: Stage): void {
   const host = stage.host('n2');
   const { server } = host;
@@ -23,7 +29,7 @@ function startedAsMasterOnce(stage: Stage): void {
 
 export const standbysWithOwnWal: readonly Scenario[] = [
   {
-    name: 'I17 a standby was started without standby.signal once, and the master lives',
+    name: 'I17 a standby was once started without standby.signal, and the master keeps running',
     why: 'it has the timeline and the promotion of the master, and can never follow it',
     setting: { nodes: 3, names },
     play(stage) {
@@ -32,14 +38,14 @@ export const standbysWithOwnWal: readonly Scenario[] = [
       stage.untilDecision('n2', 'rejoined');
     },
     without: {
-      rule: 'a log that is longer and lacks a row is of another history',
+      rule: 'a longer log that lacks a cluster state is of another history',
       replacements: one('core/history/ranking.js', ' || hasOwnWal(obs, target)', ''),
       shows: /^(L1|S5): /,
     },
   },
   {
-    name: 'I13 a standby was started without standby.signal once, and the master dies',
-    why: 'it looks ahead, and what is streamed from it is written over the acknowledged commits',
+    name: 'I13 a standby was once started without standby.signal, and the master dies',
+    why: 'it seems to be ahead, and its WAL would overwrite acknowledged commits',
     setting: { nodes: 3, names },
     play(stage) {
       startedAsMasterOnce(stage);
@@ -47,13 +53,13 @@ export const standbysWithOwnWal: readonly Scenario[] = [
       stage.untilDecision('n3', 'promoted');
     },
     without: {
-      rule: 'nobody catches up with a log that is longer and lacks a row',
+      rule: 'nobody catches up with a log that is longer and lacks a cluster state',
       replacements: one('core/history/own-wal.js', 'if (!obs.inRecovery ||', 'if (true ||'),
       shows: /^S[25]: /,
     },
   },
   {
-    name: 'I13 a standby that was started without standby.signal once is the only one that may lead',
+    name: 'I13 a standby that was once started without standby.signal is the only node that may lead',
     why: 'nobody is ahead of it, and every member of R would stream from it',
     setting: { nodes: 3, names, neverMaster: ['n3'] },
     play(stage) {
@@ -64,7 +70,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
       stage.neverMaster(['n2'], 30_000);
     },
     without: {
-      rule: 'a candidate that is longer and lacks a row points nobody at itself',
+      rule: 'a candidate with a longer log that lacks a cluster state re-points no node',
       replacements: one('core/election/stopping.js', 'hasOwnWal(ours, obs)', 'false'),
       shows: /^S[25]: /,
     },

@@ -1,4 +1,4 @@
-/** Promotions that got no row of their own before somebody else was promoted past them (I17). */
+/** A promotion was never recorded, and a later promotion bypassed it (I17). */
 import { withPriority } from '../../model/planned-work.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -12,7 +12,7 @@ function promotedIsCopiedFirst(stage: Stage, backAfterMs: number): void {
   stallsAsPromoted(stage);
   const followers = ['n3', 'n4', 'n5'];
   stage.until('all follow', () => followers.every((name) => stage.server(name).branch.tli === 2));
-  // Nobody ends that server, so it looks like a promotion that may still get its row.
+  // Nobody stops that server, so its promotion seems as if it could still be recorded.
   killWorkerAndGuard(stage.host('n2'));
   stage.run(5000);
   stage.isolate('n2');
@@ -28,8 +28,8 @@ function promotedIsCopiedFirst(stage: Stage, backAfterMs: number): void {
 
 export const bypassedPromotions: readonly Scenario[] = [
   {
-    name: 'I17 a promotion without a row is passed over by one of the same number, and leads after all',
-    why: 'the list of promotions leaves that number out, and the other server of that number seemed to be of the same history',
+    name: 'I17 an unrecorded promotion is bypassed by one with the same timeline number, and becomes master after all',
+    why: 'the list of promotions omits that number, so the other server with that number would seem to be of the same history',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(1000);
@@ -38,7 +38,7 @@ export const bypassedPromotions: readonly Scenario[] = [
       stage.powerOff('n2');
       workerStartsServer(stage, 'n1');
       stage.untilDecision('n1', 'promoted');
-      stage.until('n1 has its row', () => stage.row('n1').promotions.at(-1)?.timeline === 2);
+      stage.until('n1 has its cluster state', () => stage.row('n1').promotions.at(-1)?.timeline === 2);
       stage.run(1000);
       stage.powerOff('n1');
       stage.boot('n2');
@@ -53,8 +53,8 @@ export const bypassedPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 people change a node on a server that is promoted and has no row of its epoch yet',
-    why: 'their change is on a majority, and the master of before would pass that server over',
+    name: 'I17 an operator changes a node on a promoted server that has not yet recorded its epoch',
+    why: 'the change is on a majority, and the old master would bypass that server',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(1000);
@@ -77,14 +77,14 @@ export const bypassedPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 the same with five nodes, and only one other has the change when the promoted server is lost for good',
-    why: 'the others are a majority without that row, and the one that has it can neither lead nor be waited for',
+    name: "I17 only one of five nodes receives an operator's change on a promoted server, which is then lost for good",
+    why: 'the others are a majority without that change, and the node that has it can neither lead nor be waited for',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const others = ['n1', 'n4', 'n5'];
       stage.run(1000);
       stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
-      // Acknowledged by nobody, and more than the others have: n3 branches off before its end.
+      // Nobody acknowledges these commits and no other node has them, so n3 forks off before the end of n1.
       for (let i = 0; i < 5; i++) stage.write('n1');
       stage.run(10);
       stage.at('n2', 'promoting', () => {
@@ -110,13 +110,14 @@ export const bypassedPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a node waits for its turn to be copied, and still follows the promoted server, which is copied first',
+    name: 'I17 a node that waits for its copy still follows the promoted server, which is copied first',
     why: 'no election has held its vote since, and the copy has the same timeline number',
     setting: five,
     play: (stage) => promotedIsCopiedFirst(stage, 1500),
     without: {
-      rule: 'who waits for its turn leaves a dead end meanwhile',
-      // Here the new master gets its vote and does it, too. That one may not reach it.
+      rule: 'a node that waits for its copy leaves a dead-end timeline meanwhile',
+      // Here the new master gets that node's vote and stops its stream too. In general it may not reach the
+      // node.
       replacements: [
         ...one(
           'core/roles/coming-back.js',
@@ -129,12 +130,12 @@ export const bypassedPromotions: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 the same, and the new master has the vote of that node while it waits for a majority to follow',
-    why: 'without that vote its own worker cannot point it anywhere',
+    name: 'I17 a node that waits for its copy follows a lost promotion, and the new master holds its vote while it waits for a majority',
+    why: "without that vote, the node's own worker cannot re-point it",
     setting: five,
     play: (stage) => promotedIsCopiedFirst(stage, 1800),
     without: {
-      rule: 'who has the vote of a lost branch ends its stream',
+      rule: "a worker that holds the vote of a node on a lost timeline ends that node's stream",
       replacements: leftPointed,
       shows: /^S5: /,
     },

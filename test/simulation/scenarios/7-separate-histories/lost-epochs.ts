@@ -1,4 +1,7 @@
-/** What an old decision or a lost epoch may still do: late statements (I5, I9), ballots (I7), rows that get nowhere (I10). */
+/**
+ * What an old decision or a lost epoch can still do: late statements (I5, I9), ballots (I7), cluster states
+ * that reach nobody (I10), and lost timelines (I17).
+ */
 import { ballotOf } from '../../../../src/core/history/ballot.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -10,7 +13,7 @@ import {
 } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
-/** It is promoted where nobody gets anything of it, and ends before its epoch has a row. */
+/** `name` is cut off as it is promoted, and crashes before it records its epoch. */
 function dies(stage: Stage, name: string, others: readonly string[]): void {
   stage.at(name, 'promoting', () => stage.cut(name, others));
   stage.at(name, 'promoted', () => stage.server(name).crash('kill -9'));
@@ -18,8 +21,8 @@ function dies(stage: Stage, name: string, others: readonly string[]): void {
 
 export const lostEpochs: readonly Scenario[] = [
   {
-    name: 'I5 a master pointed a node at itself, and that arrives when another is being promoted',
-    why: 'a message may be under way for longer than the lease of its sender',
+    name: 'I5 a master pointed a node at itself, and the statement arrives while another node is being promoted',
+    why: "a message may be in transit for longer than its sender's lease",
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
       const { server } = stage.host('n3');
@@ -27,7 +30,7 @@ export const lostEpochs: readonly Scenario[] = [
         stage.isolate('n1');
         stage.cluster.world.after(5, () => killWorkerAndGuard(stage.host('n1')));
       });
-      // Somebody pointed it elsewhere by hand; the master points it back.
+      // An operator points n3 elsewhere, and the master points it back.
       server.alterSystem({ primaryConninfo: 'host=n2 port=5432 user=keeper application_name=n3' });
       server.reload();
       stage.untilDecision('n1', 'node-following');
@@ -41,12 +44,12 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I9 the row of an old epoch arrives at the witness after the one of a new epoch',
-    why: 'whoever takes the vote of the witness believes what it keeps',
+    name: 'I9 the row of cluster_state from an old epoch arrives at the witness after that of a new epoch',
+    why: "a candidate that takes the witness's vote trusts the cluster state there",
     setting: { nodes: 2, witnesses: 1, names: '' },
     play(stage) {
       stage.cut('n1', 'w1');
-      // A change of the registry on its way to the witness, and then nobody is left to send it again.
+      // A change of the registry is on its way to the witness, and its sender then dies.
       const row = stage.row('n1');
       stage.server('n1').writeRow({ ...row, version: row.version + 1 });
       stage.run(2000);
@@ -59,7 +62,7 @@ export const lostEpochs: readonly Scenario[] = [
       stage.powerOff('n2');
       stage.server('n1').start();
       stage.host('n1').startWorker();
-      // What it may acknowledge until its worker has looked around is a stated limit.
+      // What n1 acknowledges until its worker has polled the voters is a documented limit.
       stage.run(2000);
       stage.writeAll();
       stage.run(30_000);
@@ -69,8 +72,8 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I7 a node is brought back behind the old master after it was counted in an election',
-    why: 'the ballot it carries is all that tells the next election of that epoch',
+    name: 'I7 a node is rejoined to the old master after it took part in an election',
+    why: 'only its ballot tells the next election of that epoch',
     setting: { nodes: 5, names: '' },
     play(stage) {
       stage.host('n3').killWorker();
@@ -88,7 +91,7 @@ export const lostEpochs: readonly Scenario[] = [
       stage.server('n1').start();
       stage.until('the server of n1 is up', () => stage.server('n1').life === 'up');
       stage.host('n3').startWorker();
-      // It is missed for a majority, and leaves all the same.
+      // n3 is needed for a majority, and leaves anyway.
       stage.run(45_000);
       stage.host('n1').startWorker();
       stage.untilMaster('n1');
@@ -103,8 +106,8 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the row that says degraded gets nowhere',
-    why: 'who has not heard of it takes a member of the old set for enough',
+    name: 'I10 the row of cluster_state that says degraded reaches no other voter',
+    why: 'a candidate that has not seen it takes one member of the old R for enough',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       stage.writeAll();
@@ -116,8 +119,8 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 two nodes are promoted one after the other, and neither writes its row',
-    why: 'both are on the same timeline number behind the same promotion id: nothing in the registry tells their logs apart',
+    name: 'I17 two nodes are promoted one after the other, and neither records its epoch',
+    why: 'both have the same timeline number and the same promotion id, so the registry cannot tell their logs apart',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
     play(stage) {
       stage.powerOff('n1');
@@ -134,8 +137,8 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 the worker dies as its node is promoted, and others have followed it',
-    why: 'they are needed for what was acknowledged before, and nothing but the ballots says whose timeline it is',
+    name: 'I17 the worker dies as its node is promoted, and other nodes have followed that node',
+    why: 'those nodes are needed for earlier commits, and only the ballots show which election made their timeline',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.writeAll();
@@ -147,7 +150,7 @@ export const lostEpochs: readonly Scenario[] = [
       stage.untilDecision('n2', 'promoting');
       stage.run(5000);
       stage.server('n2').crash('kill -9');
-      // Long enough for who followed it to be pointed nowhere.
+      // Long enough for its followers to be pointed at nobody.
       stage.run(5000);
       stage.host('n2').startWorker();
       mustServe(stage, 60_000);
@@ -155,7 +158,7 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a node followed a promotion that never got its row, and the promoted server is copied from another master',
+    name: 'I17 a node followed a promotion that was never recorded, and the promoted server is copied from another master',
     why: 'that master may have the same timeline number, and the node would stream on through the server it points at',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
     play(stage) {
@@ -165,7 +168,7 @@ export const lostEpochs: readonly Scenario[] = [
       stage.cut('n2', 'n3');
       stage.heal('n2', ['n1', 'n4', 'n5']);
       stage.boot('n2');
-      // By its worker, or by whatever starts the server first.
+      // Either its worker or whatever starts the server first has pointed it at n1.
       stage.until('n2 streams from n1', () => stage.server('n2').recovery.receiver?.host === 'n1');
       stage.heal('n2', 'n3');
       stage.run(20_000);
@@ -173,17 +176,17 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a node followed a master that another one has overtaken, and that server is copied from the other one',
-    why: 'both were promoted to the same timeline number, and the node cannot see the new master, only hear of it',
+    name: 'I17 a node followed a master that was overtaken, and that master is copied from its successor',
+    why: 'both masters have the same timeline number, and the node knows of the new one only through other voters',
     setting: { nodes: 5, witnesses: 2, names: '', neverMaster: ['n3', 'n5'] },
     play(stage) {
       const others = ['n3', 'n4', 'w1', 'w2'];
       stage.at('n2', 'promoted', () => stage.cut(['n2', 'n5'], others));
       stage.powerOff('n1');
       stage.untilDecision('n2', 'promoted');
-      stage.until('n5 has the row of n2', () => stage.row('n5').master === 'n2');
+      stage.until('n5 has the cluster state of n2', () => stage.row('n5').master === 'n2');
       stage.untilMaster('n4');
-      // More than n5 has, so that it would go on from there.
+      // More WAL than n5 has, so that n5 would keep streaming from there.
       for (let i = 0; i < 20; i++) stage.write('n4');
       stage.heal('n2', others);
       stage.heal('n5', ['w1', 'w2']);
@@ -191,13 +194,13 @@ export const lostEpochs: readonly Scenario[] = [
       stage.run(20_000);
     },
     without: {
-      rule: 'a node leaves whom it followed into a lost branch, also while the new master is out of reach',
+      rule: 'a node stops following a lost timeline even while the new master is unreachable',
       replacements: one('core/roles/leaving.js', 'isLostBranch(ours, k.registry)', 'false'),
       shows: /^S5: n5/,
     },
   },
   {
-    name: 'I7 nodes leave a promotion that got nowhere, right after the next election was fought on them',
+    name: 'I7 nodes leave an unfinished promotion right after they took part in the next election',
     why: 'the ballot is the only trace of that election',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
@@ -216,8 +219,8 @@ export const lostEpochs: readonly Scenario[] = [
       stage.heal('n2', others);
     },
     without: {
-      rule: 'a node looks at its ballot once more when it has its own vote',
-      // The time in which a stream comes to rest hides it in this play, not in each.
+      rule: 'a node reads its ballot again once it holds its own vote',
+      // In this scenario, though not in general, the wait for a stream to come to rest hides the mistake.
       replacements: [
         ...one('core/roles/leaving.js', 'return isSeenWithVote(k, turn)', 'return true'),
         ...one('core/election/stopping.js', 'restMs = 100', 'restMs = 0'),
@@ -226,8 +229,8 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 two of three are to be brought back, and the source dies meanwhile',
-    why: 'what is half rewound starts no more, and the row of the source is on no majority yet',
+    name: 'I17 two of three nodes need a rejoin, and the source dies meanwhile',
+    why: "a half-rewound server cannot start, and the source's cluster state is not yet established",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n1'] },
     play(stage) {
       stage.isolate('n1');
@@ -238,7 +241,7 @@ export const lostEpochs: readonly Scenario[] = [
       stage.write('n2');
       stage.heal('n1', 'n3');
       stage.untilDecision('n3', 'promoted');
-      // Its epoch gets on no majority, and after a while the votes are free.
+      // The epoch of n3 reaches no majority, and after a while the votes are free.
       const halfDone = new Set<string>();
       const breakOff = (forMs: number) => {
         for (const until = stage.now + forMs; stage.now < until; stage.run(1))

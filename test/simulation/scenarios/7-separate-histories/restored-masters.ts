@@ -26,7 +26,7 @@ function restoreMaster(stage: Stage): Commit {
 
 export const restoredMasters: readonly Scenario[] = [
   {
-    name: 'I31 the master is restored from a backup and claims its place',
+    name: 'I31 the master is restored from a backup and claims to be master',
     why: 'it gets every vote and sees no newer epoch',
     setting,
     play(stage) {
@@ -87,7 +87,7 @@ export const restoredMasters: readonly Scenario[] = [
     },
   },
   {
-    name: 'I31 sync is off, a standby has WAL of its own, and the worker of the master restarts',
+    name: "I31 sync off: a standby has WAL of its own, and the master's worker restarts",
     why: 'that standby is ahead on the same timeline, with the same cluster state',
     setting: { nodes: 3, names: '' },
     play(stage) {

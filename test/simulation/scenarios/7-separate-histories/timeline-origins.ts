@@ -1,4 +1,7 @@
-/** Whose timeline is it: a new ballot is written on a node that has, or is about to make, what no row tells of (I17). */
+/**
+ * Which election made a timeline? A new ballot is written on a node that has, or is about to create, an
+ * unrecorded timeline (I17).
+ */
 
 import { stillPromised } from '../liveness/expired-promotion-requests.js';
 import { one, type Scenario } from '../scenario.js';
@@ -7,7 +10,7 @@ import { mustServe, promotedWithoutRecord, waitsToPromote } from '../steps/clust
 import { killWorkerAndGuard } from '../steps/guards.js';
 import { stallDisk } from '../steps/streams.js';
 
-/** What a standby gets from now on reaches it in the moment in which somebody points it elsewhere. */
+/** WAL sent to `name` from now on arrives just when the node is re-pointed. */
 function receivesAsItIsPointed(stage: Stage, name: string): void {
   stage.stallStream(name);
   const server = stage.server(name);
@@ -18,7 +21,7 @@ function receivesAsItIsPointed(stage: Stage, name: string): void {
   };
 }
 
-/** The request arrives, and nothing comes of it. */
+/** The promotion request arrives, and `end` runs instead of the promotion. */
 function endsAsItIsAsked(stage: Stage, name: string, end: () => void): void {
   const { recovery } = stage.server(name);
   const requestPromotion = recovery.requestPromotion.bind(recovery);
@@ -28,7 +31,7 @@ function endsAsItIsAsked(stage: Stage, name: string, end: () => void): void {
   };
 }
 
-/** It is promoted, and ends when that follower has its timeline, before its row is written. */
+/** `name` is promoted, and crashes when `follower` has its timeline but before it records its epoch. */
 function endsBeforeRecord(stage: Stage, name: string, follower: string): void {
   stage.untilDecision(name, 'promoting');
   stage.run(1);
@@ -38,7 +41,7 @@ function endsBeforeRecord(stage: Stage, name: string, follower: string): void {
   stage.host(name).resumeWorker();
 }
 
-/** n2 freezes as it is promoted, another one is master meanwhile, and then n2 makes its timeline. */
+/** n2 hangs as it is promoted. Another node becomes master, and n2 then creates its timeline. */
 function leavesRecoveryLate(stage: Stage): void {
   const { server } = stage.host('n2');
   const goOn = waitsToPromote(server.recovery);
@@ -65,8 +68,8 @@ function leavesRecoveryLate(stage: Stage): void {
 
 export const timelineOrigins: readonly Scenario[] = [
   {
-    name: 'I17 a promotion that froze reaches the next candidate, and goes on from there to who follows that one',
-    why: 'they have the ballot of that candidate, and its election made no timeline',
+    name: "I17 the WAL of a hung promotion reaches the next candidate, and passes on to that candidate's followers",
+    why: "the followers have that candidate's ballot, but its election created no timeline",
     setting: { nodes: 4, witnesses: 1, names: 'ANY 1 (n1, n2, n3, n4)', neverMaster: ['n4'] },
     play(stage) {
       const { server } = stage.host('n2');
@@ -84,7 +87,7 @@ export const timelineOrigins: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'the own stream of a candidate under the ballot of another one ends first, and those of all held before any is pointed here',
+      rule: 'a candidate stops its own stream under another ballot, and those of all held nodes, before it re-points any node',
       replacements: [
         ...one('core/election/freeze.js', 'if (followsUnfinished(k, turn, e, self))', 'if (false)'),
         ...one('core/election/stopping.js', 'return allStopped || ', 'return true || '),
@@ -93,8 +96,8 @@ export const timelineOrigins: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 nodes get a promotion in the moment in which the next candidate points them at itself',
-    why: 'their last look was before it, and the new ballot says that it is of the new election',
+    name: 'I17 nodes receive the WAL of a promotion just as the next candidate re-points them',
+    why: 'their last poll came before that WAL, and the new ballot attributes it to the new election',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       stage.writeAll();
@@ -126,21 +129,21 @@ export const timelineOrigins: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a server freezes as it is promoted, and leaves recovery when another master has pointed it at itself',
-    why: 'it makes a timeline of the same number, and the ballot of that master stands beside it',
+    name: 'I17 a server hangs as it is promoted, and leaves recovery after another master has re-pointed it',
+    why: "it creates a timeline with that master's number, and carries that master's ballot",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       leavesRecoveryLate(stage);
     },
     without: {
-      rule: 'a candidate tells before it is promoted whose timeline it makes, and that stays',
+      rule: 'a candidate records before its promotion which election its timeline belongs to, and that record stays',
       replacements: one('core/history/ranking.js', 'told.promisedBy === startedAt', 'false'),
       shows: /S5/,
     },
   },
   {
-    name: 'I17 a machine is lost as its server is promoted, and what that one makes when it is elected again is followed',
-    why: 'it tells still of the timeline of the election before, which it never made',
+    name: 'I17 a host is lost as its server is promoted, the server is elected again, and a node follows that promotion',
+    why: 'the server still announces the timeline of the earlier election, which it never created',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       endsAsItIsAsked(stage, 'n2', () => stage.powerOff('n2'));
@@ -152,7 +155,7 @@ export const timelineOrigins: readonly Scenario[] = [
       stage.untilMaster('n2');
     },
     without: {
-      rule: 'who follows a candidate is told of the timeline that this election makes, and a promise ends with its server',
+      rule: 'followers are told the timeline of the current election, and a promise ends when its server stops',
       replacements: [
         ...one(
           'core/election/freeze-node.js',
@@ -165,8 +168,8 @@ export const timelineOrigins: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a server is lost as it is promoted, comes back, and follows the next one that is promoted',
-    why: 'what it was about to make has the number of what it gets from that one',
+    name: 'I17 a server is lost as it is promoted, comes back, and follows the next promoted node',
+    why: 'the timeline that it was about to create has the same number as the one that it receives',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       endsAsItIsAsked(stage, 'n2', () => stage.server('n2').crash('kill -9'));
@@ -177,8 +180,8 @@ export const timelineOrigins: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a server that has a timeline without a row is late to make the next one, and the next candidate has pointed it at itself',
-    why: 'the ballot has to tell of both timelines: the second has the number of the one that this candidate makes',
+    name: 'I17 a server on an unrecorded timeline is slow to create the next one, and the next candidate has re-pointed it',
+    why: "the ballot must record both timelines, because the second has the same number as the candidate's",
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
     play(stage) {
       promotedWithoutRecord(stage, ['n3', 'n4', 'n5']);
@@ -204,7 +207,7 @@ export const timelineOrigins: readonly Scenario[] = [
       stage.run(20_000);
     },
     without: {
-      rule: 'a candidate tells whose timeline it makes, also where it has one without a row already',
+      rule: 'a candidate announces its next timeline even if it is already on an unrecorded one',
       replacements: [
         ...one('core/election/promotion.js', '[unfinished, promised]', '[unfinished]'),
         ...one('core/history/ballot.js', 'origin.timeline < timeline && origin.epoch !== epoch', 'false'),
@@ -213,8 +216,8 @@ export const timelineOrigins: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 nodes get a promotion in the moment in which the next candidate streams from one of them what it lacks',
-    why: 'by its last look that node had no promotion, and what comes from there would pass for one of the new election',
+    name: 'I17 nodes receive the WAL of a promotion just as the next candidate catches up from one of them',
+    why: 'the last poll showed no promotion on that node, so its WAL would pass for that of the new election',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
     play(stage) {
       const goOn = stallDisk(stage.server('n3'));
@@ -235,7 +238,7 @@ export const timelineOrigins: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'a stream that a candidate would get a promotion by ends before it streams from there, as a look since then shows',
+      rule: "a candidate catches up from a node only after a new poll shows that the node's stream has ended",
       replacements: [
         ...one('core/election/catch-up.js', ' || mustStopFirst(sourceObs, e.epoch)', ''),
         ...one(
@@ -248,18 +251,18 @@ export const timelineOrigins: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a server leaves recovery late, and the number of its timeline is not the next one',
-    why: 'PostgreSQL passes over a number of which it has a history file: what the ballot promises is another one then',
+    name: 'I17 a server leaves recovery late, and its timeline skips a number',
+    why: 'PostgreSQL skips a number for which it has a history file, so the ballot announces another timeline',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const { around } = stage.server('n2');
       const newBranch = around.newBranch.bind(around);
-      // 00000002.history is in everybody's pg_wal, from a promotion that came to nothing.
+      // 00000002.history is in every pg_wal, left by a failed promotion.
       around.newBranch = (tli, ...rest) => newBranch(tli === 2 ? 3 : tli, ...rest);
       leavesRecoveryLate(stage);
     },
     without: {
-      rule: 'of a timeline with a number that nobody has told nobody knows the election, if another one was promised',
+      rule: 'the election behind an unannounced timeline is unknown if another timeline was promised',
       replacements: one(
         'core/history/ballot.js',
         'origin.timeline < timeline && origin.epoch !== epoch',

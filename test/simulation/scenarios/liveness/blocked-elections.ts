@@ -1,4 +1,7 @@
-/** What must not stop a cluster: who is ahead but may not lead (B1), dead servers (B3), blocked candidates (B4), false witnesses (B5), stuck replay (B6), full servers (B10). */
+/**
+ * Faults that must not block a cluster: a node that is ahead but may not lead (B1), dead servers (B3),
+ * blocked candidates (B4), false reports of the master (B5), stuck replay (B6) and full servers (B10).
+ */
 
 import { runLongQuery } from '../../model/clients.js';
 import { one, type Scenario } from '../scenario.js';
@@ -8,7 +11,7 @@ import { killWorkerAndGuard, withoutGuard } from '../steps/guards.js';
 export const blockedElections: readonly Scenario[] = [
   {
     name: 'B1 the node that is ahead has priority 0',
-    why: 'the candidate would let it go first, and it never goes',
+    why: 'the candidate would let that node go first, but it never stands',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       stage.stallStream('n2');
@@ -20,7 +23,7 @@ export const blockedElections: readonly Scenario[] = [
       stage.expect('the commit is there', stage.has('n2', commit));
     },
     without: {
-      rule: 'the difference is streamed from whoever is ahead',
+      rule: 'the difference is streamed from the node that is ahead',
       replacements: one(
         'core/election/catch-up.js',
         "enterPhase(k, e, 'catch-up');",
@@ -30,8 +33,8 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'the candidate dies when a node is pointed at it, and no majority is left',
-    why: 'a standby asks for its source, and logs that, as often as the retry interval of an election says',
+    name: 'the candidate dies after a node was re-pointed to it, and no majority is left',
+    why: 'the standby would keep reconnecting, and logging that, at the short retry interval of an election',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       const isShort = () => stage.server('n3').configuration.shortRetry;
@@ -44,13 +47,13 @@ export const blockedElections: readonly Scenario[] = [
       stage.until('it is as ever again', () => !isShort());
     },
     without: {
-      rule: 'after T without a stream the interval is the one of the user again',
+      rule: "after T without a stream, the user's retry interval applies again",
       replacements: one('core/roles/standby.js', 'lengthenRetry(k, turn, obs);', ''),
       shows: /as ever again/,
     },
   },
   {
-    name: 'B3 the server of the master hangs, its worker renews all votes',
+    name: "B3 the master's server hangs while its worker renews all votes",
     why: 'no majority is ever free',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
@@ -78,8 +81,8 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a master that never leads again is started as a standby by its administrator',
-    why: 'its worker kept the votes through the stop, as for a restart, and has no use for them any more',
+    name: 'I25 an operator restarts a master with priority 0 as a standby',
+    why: 'its worker kept the votes through the stop, as for any restart, and no longer needs them',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n1'] },
     play(stage) {
       const server = stage.server('n1');
@@ -100,8 +103,8 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the row of a new epoch takes as long as a lease, and its worker ends the session on which it waits',
-    why: 'nobody answers what was asked there, and the other votes are held all the while',
+    name: 'I25 writing a new epoch takes as long as the lease, and the worker ends the session on which it waits',
+    why: 'the write gets no answer, while the worker keeps the other votes',
     setting: {
       nodes: 3,
       witnesses: 2,
@@ -128,8 +131,8 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'B4 a blocked candidate and the former master that comes back',
-    why: 'it needs the votes that the candidate can make nothing of',
+    name: 'B4 a blocked candidate is waiting when the former master comes back',
+    why: 'the former master needs the votes that the candidate cannot use',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.powerOff('n1', 'n3');
@@ -153,7 +156,7 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'B5 a standby hears the candidate of a failed round',
+    name: 'B5 a standby streams from the candidate of a failed round',
     why: 'its WAL receiver gets messages, but not from the master',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'], settings: { fencingCommand: true } },
     play(stage) {
@@ -177,7 +180,7 @@ export const blockedElections: readonly Scenario[] = [
   },
   {
     name: 'B5 a standby still streams from a master that hangs',
-    why: 'the connection stands for another minute, and says nothing',
+    why: 'the connection stays open for another minute, and carries nothing',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       stage.writeThrough('n1');
@@ -187,7 +190,7 @@ export const blockedElections: readonly Scenario[] = [
       stage.untilAnyMaster(['n2', 'n3'], 25_000);
     },
     without: {
-      rule: 'its last message must be younger than T',
+      rule: "the receiver's last message must be younger than T",
       replacements: one(
         'core/detection/suspicion.js',
         'if (k.now < until && streamsFrom(link.obs, master))',
@@ -197,7 +200,7 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'B6 an old query holds up the replay of the candidate',
+    name: 'B6 a long query blocks replay on the candidate',
     why: 'pg_promote waits for replay, and replay for the query',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
     play(stage) {
@@ -208,14 +211,14 @@ export const blockedElections: readonly Scenario[] = [
       stage.untilMaster('n2', 10_000);
     },
     without: {
-      rule: 'replay that does not end is helped: resumed, and the sessions that block it ended',
+      rule: 'the candidate resumes stuck replay, and ends the sessions that block it',
       replacements: one('core/election/freeze.js', "!e.sent.has('own resumed') &&", 'false &&'),
       shows: /n2 is master/,
     },
   },
   {
     name: 'B10 every server is full when the votes are needed',
-    why: 'new sessions are refused exactly then',
+    why: 'the servers refuse new sessions just then',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
     play(stage) {
       for (const { name, server } of stage.cluster.hosts) {
@@ -240,8 +243,8 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'a node is to be removed while no majority of the rest can be had',
-    why: 'who is removed gets back its own names first, and who is held behind the master gets the hold',
+    name: 'a node is to be removed while the remaining voters have no majority',
+    why: 'a node that is removed first gets its own standby names back, but every other standby gets the commit hold',
     setting: { nodes: 3, names: 'ANY 1 (n1, n3)', settings: { quorum: 'strict' } },
     play(stage) {
       stage.powerOff('n3');
@@ -263,19 +266,19 @@ export const blockedElections: readonly Scenario[] = [
       stage.untilDecision('n1', 'voter-removed');
     },
     without: {
-      rule: 'a node that is to be removed is held behind the master without the hold',
+      rule: 'a node that is to be removed follows the master without the commit hold',
       replacements: one('core/roles/reconcile-standbys.js', 'leaves ? obs.names :', ''),
       shows: /its names are set once/,
     },
   },
   {
-    name: 'I25 a promoted server without a majority, and others that have its promotion and fought for later epochs',
-    why: 'they wait for it, since it may have what is missing; it waits until they are copied from it. Their ballots tell that what they have is of its promotion, so their votes are asked for',
+    name: 'I25 a promoted server has no majority, and the nodes with its timeline have stood for later epochs',
+    why: 'they wait for its WAL and it waits for them to be copied, unless their ballots show that they follow its promotion',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       const others = ['n3', 'n4', 'n5'];
       promotedWithoutRecord(stage, others);
-      // While one of them has the votes, n2 sees what all of them have.
+      // While one of them holds the votes, n2 sees the WAL positions of all of them.
       stage.forgetDecisions();
       stage.until('one of them has the votes', () => stage.decisions('votes-held').length > 0);
       const candidate = stage.expectDecided('votes-held').host;
@@ -291,8 +294,8 @@ export const blockedElections: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a node followed a promotion without a row, and the master of before kept its place',
-    why: 'its registry row is that of the master, so nothing but its timeline tells that it cannot follow',
+    name: 'I25 a node follows an unrecorded promotion, and the old master stays master',
+    why: "the node has the master's cluster state, so only its timeline shows that it cannot follow",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2'] },
     play(stage) {
       stage.at('n3', 'promoting', () => {
@@ -303,14 +306,14 @@ export const blockedElections: readonly Scenario[] = [
       stage.until('n2 has something of it', () => stage.server('n2').branch.tli === 2);
       stage.powerOff('n3');
       stage.heal('n1');
-      // With the votes of n1 and n3 that of n2 is not needed.
+      // With the votes of n1 and n3, the vote of n2 is not needed.
       stage.boot('n3');
       stage.untilDecision('n2', 'rejoined');
       stage.untilMaster('n1');
       stage.writeThrough('n1');
     },
     without: {
-      rule: 'who is of another history than the master is brought back, also where it is not pointed at the master',
+      rule: 'a node of another history rejoins even if it is not pointed at the master',
       replacements: one(
         'core/roles/coming-back.js',
         '(isPointedHere || lacksPromotion || otherHistory)',

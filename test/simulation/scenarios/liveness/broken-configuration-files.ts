@@ -1,10 +1,13 @@
-/** Configuration files with a mistake: PostgreSQL takes nothing over there, and does not start. All others go on (I10, I25). */
+/**
+ * A server with an error in its configuration files applies no changes and cannot start. The other nodes must
+ * go on (I10, I25).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { askSwitchover, mustServe, onWrite } from '../steps/cluster.js';
 
-/** Returns what mends them. */
+/** Breaks the configuration files of these servers. The returned function fixes them. */
 function breakFilesOf(stage: Stage, ...names: readonly string[]): () => void {
   for (const name of names) stage.server(name).filesAreBroken = true;
   return () => {
@@ -27,7 +30,7 @@ const givesWay = one('core/election/promotion.js', '!answer.readable && ', 'fals
 export const brokenConfigurationFiles: readonly Scenario[] = [
   {
     name: 'I25 sync is switched on in a file with a misspelt parameter, and a standby is restarted later',
-    why: 'names that do not take effect would cost the master its own vote again and again',
+    why: 'standby names that never take effect would cost the master its local vote again and again',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.run(5000);
@@ -45,8 +48,8 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 sync is switched on while the files of both standbys have a mistake',
-    why: 'the hold cannot take effect there, and the master would lose their votes for that',
+    name: 'I25 sync is switched on while the files of both standbys have an error',
+    why: 'the commit hold cannot take effect there, and the master would lose their votes over that',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.run(5000);
@@ -68,8 +71,8 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the files of the master have a mistake, and both standbys are restarted one after the other',
-    why: 'a hold that does not take effect would keep its only session busy until its claim is over, and it could not be started again',
+    name: "I25 the master's files have an error, and both standbys restart one after the other",
+    why: 'an ineffective commit hold would keep the only session busy until the claim fails, and the server could not start again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -89,8 +92,8 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the files of the best standby have a mistake when the master is lost',
-    why: 'its hold would never end after the promotion, or it would never be promoted, and nobody else either',
+    name: 'I25 the files of the best standby have an error when the master is lost',
+    why: 'its commit hold would never end after the promotion, or no node would be promoted at all',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)' },
     play(stage) {
       stage.run(5000);
@@ -100,11 +103,15 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       mustServe(stage, 90_000);
       fix();
     },
-    without: { rule: 'such a candidate gives way', replacements: givesWay, shows: /^L1: / },
+    without: {
+      rule: 'a candidate whose files have an error gives way',
+      replacements: givesWay,
+      shows: /^L1: /,
+    },
   },
   {
-    name: 'I28 a switchover to a node whose files have a mistake',
-    why: 'the same, and people asked for it',
+    name: 'I28 an operator requests a switchover to a node whose files have an error',
+    why: "the target's commit hold would never end after the promotion, or no node would be promoted at all",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(5000);
@@ -115,11 +122,15 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       mustServe(stage, 60_000);
       fix();
     },
-    without: { rule: 'the same', replacements: givesWay, shows: /^L1: / },
+    without: {
+      rule: 'a candidate whose files have an error gives way',
+      replacements: givesWay,
+      shows: /^L1: /,
+    },
   },
   {
-    name: 'I10 a file that says nothing of the names has a mistake while the worker is restarted, and is mended',
-    why: 'its empty line would pass for a new wish, and sync be switched off',
+    name: 'I10 a file that sets no standby names has an error during a worker restart, and is then fixed',
+    why: 'its empty setting would pass for a new desired configuration, and switch sync off',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', onlyOnMaster: true },
     play(stage) {
       stage.run(5000);
@@ -138,14 +149,14 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       stage.expect('sync is still wished', stage.row(master).syncWished === 1);
     },
     without: {
-      rule: 'files that cannot be read are read for the first time when they are mended',
+      rule: 'unreadable files count as read for the first time when they are fixed',
       replacements: one('core/replication/master-sync.js', 'answer.readable ? file : undefined', 'file'),
       shows: /sync is still wished/,
     },
   },
   {
-    name: 'I25 the same after sync was switched off, whose hold that standby still has',
-    why: 'it would be promoted, and acknowledge nothing',
+    name: 'I25 the master is lost after sync was switched off, and a standby with a broken file still has the commit hold',
+    why: 'that standby would be promoted, and acknowledge nothing',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       stage.run(5000);
@@ -158,7 +169,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       fix();
     },
     without: {
-      rule: 'a candidate that is under hold and cannot end it gives way, too',
+      rule: 'a candidate that is under the commit hold and cannot end it gives way, too',
       replacements: one(
         'core/election/promotion.js',
         'if (!answer.readable &&',
@@ -168,7 +179,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     },
   },
   {
-    name: 'I28 the same mistake is on all servers, and people ask for a switchover',
+    name: 'I28 the files of all servers have an error, and an operator requests a switchover',
     why: 'the master would stop, and not start again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
@@ -181,14 +192,14 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       fix();
     },
     without: {
-      rule: 'a master whose files have a mistake does not hand over',
+      rule: 'a master whose files have an error does not hand over',
       replacements: one('core/switchover/switchover-target.js', '!m.filesWork', 'false'),
       shows: /n1 is master/,
     },
   },
   {
-    name: 'I10 the files of the master have a mistake, its only standby is away for a while, and later the master is lost',
-    why: 'a row that says degraded, and names that go on as before: whoever acknowledged everything could not lead',
+    name: "I10 the master's files have an error, its only standby is away for a while, and the master is lost later",
+    why: 'the cluster state would say degraded while commits still wait, so the standby could not lead although it has them all',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.run(5000);
@@ -209,8 +220,8 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     },
   },
   {
-    name: 'I16 degraded, and the files of the master have a mistake: its worker is restarted, and it is cut off as its claim writes the row',
-    why: 'it would wait for its votes under a hold that is not in force, and acknowledge all the while',
+    name: 'I16 a degraded master with a broken file gets a new worker, and is cut off as its claim writes the cluster state',
+    why: 'it would wait for its votes under a commit hold that is not in force, and keep acknowledging',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.server('n2').stop(() => undefined);
@@ -234,7 +245,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       fix();
     },
     without: {
-      rule: 'who waits for its votes has proof that commits wait',
+      rule: 'a master waits for its votes only with proof that commits wait',
       replacements: one('core/election/new-epoch.js', 'if (registry.syncNeeded > 0)', 'if (true)'),
       shows: /acknowledges nothing/,
     },

@@ -1,6 +1,7 @@
 /**
- * A standby was asked to promote, and that promotion comes when its time is over, or not at all: what it made must not pass for one that was cut off
- * in the present epoch, and who was started anew since must not be ended for it (I8, I17, I21, I25).
+ * A standby was asked to promote, and the promotion comes too late or never. Its timeline must not pass for
+ * an interrupted promotion of the current epoch. A server that has restarted since must not be stopped for
+ * that request (I8, I17, I21, I25).
  */
 
 import { withMaintenance } from '../../model/planned-work.js';
@@ -10,7 +11,10 @@ import type { Stage } from '../stage.js';
 import { masterOutlivesRequest, mustServe, waitsToPromote, writesOn } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
-/** n2 gets the row of a master that outlived its request, and leaves recovery then, on a timeline of its own. */
+/**
+ * n2 is asked to promote, replays the next cluster state of the old master, and then leaves recovery on a
+ * timeline of its own.
+ */
 function promotedTooLate(stage: Stage, meanwhile?: () => void): void {
   const { server } = stage.host('n2');
   stage.run(20_000);
@@ -22,10 +26,13 @@ function promotedTooLate(stage: Stage, meanwhile?: () => void): void {
   writesOn(stage, ['n1'], 1000);
   replays(10_000);
   writesOn(stage, ['n1'], 5000, () => server.writable);
-  stage.expect('n2 has the new row and has left recovery', isNew('n2') && server.writable);
+  stage.expect('n2 has the new cluster state and has left recovery', isNew('n2') && server.writable);
 }
 
-/** n2 is asked to promote, and its host is lost; n1 leads again; the server of n2 boots without its worker, and streams. */
+/**
+ * n2 is asked to promote, and its host is lost. n1 leads again. The server of n2 boots without its worker,
+ * and streams.
+ */
 function askedAndBooted(stage: Stage): void {
   stage.run(1000);
   waitsToPromote(stage.server('n2').recovery);
@@ -44,7 +51,7 @@ function askedAndBooted(stage: Stage): void {
   );
 }
 
-/** The promise is read of a server that was started anew since. */
+/** A core that counts the promise of a server that has restarted since. */
 export const stillPromised = one(
   'core/history/ranking.js',
   'told.promisedBy === startedAt',
@@ -55,8 +62,8 @@ const nobodyElse = { neverMaster: ['n4', 'n5'] } as const;
 
 export const expiredPromotionRequests: readonly Scenario[] = [
   {
-    name: 'I25 sync off: a promotion comes after the next row of the old master, which goes on and is lost',
-    why: 'it would go first as one that was cut off in this epoch, and lacks what all others have',
+    name: "I25 sync off: a promotion completes after the old master's next cluster state, and the old master goes on and is lost",
+    why: 'the node would go first as an interrupted promotion of this epoch, although it lacks WAL that all others have',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', ...nobodyElse },
     play(stage) {
       promotedTooLate(stage, () => {
@@ -76,14 +83,14 @@ export const expiredPromotionRequests: readonly Scenario[] = [
       stage.expect('the new master has what n3, n4 and n5 had', stage.has(master, commit));
     },
     without: {
-      rule: 'a promotion that came after the row of a later master does not go first',
+      rule: 'a promotion that came after the cluster state of a later master does not go first',
       replacements: [...one('core/history/ranking.js', ' && !isTooLate(obs)', ''), ...forkUnknown],
       shows: /the new master has|^L1/,
     },
   },
   {
-    name: 'I25 the same, it has written more there, and the old master is lost',
-    why: 'what it has passes for a later timeline that the others must have, and they have more of the one before',
+    name: "I25 a promotion completes after the old master's next cluster state, the node writes more WAL, and the old master is lost",
+    why: 'its WAL passes for a later timeline that the others must follow, but they have more of the previous one',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', ...nobodyElse },
     play(stage) {
       promotedTooLate(stage);
@@ -94,7 +101,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
       mustServe(stage, 600_000);
     },
     without: {
-      rule: 'a promotion that came after the row of a later master leads nowhere, however long its log is',
+      rule: 'a promotion that came after the cluster state of a later master leads nowhere, however long its log is',
       replacements: [
         ...one('core/history/ranking.js', 'if (isTooLate(obs) ||', 'if (false ||'),
         ...forkUnknown,
@@ -115,7 +122,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
         world.after(240, () => stage.host('n2').startWorker());
       });
       stage.at('n3', 'promoted', () => {
-        // It hears nothing of the end of its sessions, and believes in its votes until lease_ttl is over.
+        // n3 does not notice that its sessions have ended, and believes in its votes until lease_ttl is over.
         stage.cut('n3', ['n1', 'n2', 'n4', 'n5']);
         for (const voter of ['n2', 'n4', 'n5']) stage.endSessionOn(voter, 'n3');
       });
@@ -128,14 +135,14 @@ export const expiredPromotionRequests: readonly Scenario[] = [
       stage.run(30_000);
     },
     without: {
-      rule: 'a worker holds the commits of a server that the worker before asked to promote',
+      rule: 'a worker holds the commits of a server that the previous worker asked to promote',
       replacements: one('core/roles/standby.js', ' && !isAskedToPromote(obs)', ''),
       shows: /^S1: /,
     },
   },
   {
-    name: 'I17 a ballot tells one timeline number twice',
-    why: 'made by the candidate that was followed, and promised on this very server: what it has become is not known',
+    name: 'I17 a ballot records the same timeline number twice',
+    why: 'the followed candidate created that timeline and this server promised it too, so its origin is unknown',
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', ...nobodyElse },
     play(stage) {
       const { world } = stage.cluster;
@@ -154,7 +161,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
       stage.until('n3 was asked', () => stage.decisions('promoting', 'n3').length > 0);
       stage.until('n2 is fenced', () => stage.server('n2').life === 'up' && stage.server('n2').inRecovery);
       stage.forgetDecisions();
-      // n2 is back and points n3 at itself; it is lost before anything comes of that.
+      // n2 comes back and re-points n3, but is lost before it gets any further.
       stage.at('n2', 'nodes-frozen', () => world.after(0, () => stage.powerOff('n2')));
       stage.heal('n2', others);
       stage.until('n2 is lost', () => !stage.host('n2').powered);
@@ -165,14 +172,14 @@ export const expiredPromotionRequests: readonly Scenario[] = [
       writesOn(stage, ['n3'], 120_000);
     },
     without: {
-      rule: 'of a timeline that is told twice nobody knows the election',
+      rule: 'the election behind a timeline that is recorded twice is unknown',
       replacements: one('core/history/ballot.js', 'told.size > 1 ? 0 : Math.max', 'Math.min'),
       shows: /S5/,
     },
   },
   {
-    name: 'I25 a machine is lost as its server is asked to promote, and its worker comes later than its server',
-    why: 'that worker would end a server that makes no timeline any more, and the master needs its vote',
+    name: 'I25 a host is lost as its server is asked to promote, and its worker starts later than its server',
+    why: 'the worker would stop a server that will no longer be promoted, and the master needs its vote',
     setting: { nodes: 3, names: '' },
     play(stage) {
       askedAndBooted(stage);
@@ -190,8 +197,8 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 who was asked to promote is put into maintenance, and its worker comes back',
-    why: 'that worker would end a server that nobody starts again',
+    name: 'I25 a node that was asked to promote is put into maintenance, and its worker comes back',
+    why: 'the worker would stop a server that nobody starts again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.run(1000);

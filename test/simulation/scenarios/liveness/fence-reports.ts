@@ -1,8 +1,11 @@
-/** What a former master's own worker shows of it on the other servers, and how long that counts. */
+/**
+ * What a former master's worker reports about its server on the other voters, and how long that report counts
+ * (B10, I26).
+ */
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 
-/** n1 comes up as a standby that streams and takes no session until there is room. */
+/** n1 comes up as a standby that streams, but accepts no session until its disk has room. */
 function crashOnFullDisk(stage: Stage): () => void {
   const { server } = stage.host('n1');
   const accept = server.accept.bind(server);
@@ -16,7 +19,7 @@ function crashOnFullDisk(stage: Stage): () => void {
 
 export const fenceReports: readonly Scenario[] = [
   {
-    name: 'B10 a crashed master is up again as a standby, and its disk is too full for a session',
+    name: 'B10 a crashed master restarts as a standby, and its disk is too full for a session',
     why: 'it answers and streams, so it looks like a master that is busy',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', settings: { fastFailover: false } },
     play(stage) {
@@ -26,14 +29,14 @@ export const fenceReports: readonly Scenario[] = [
       makeRoom();
     },
     without: {
-      rule: 'the word of its own worker counts where it takes no sessions',
+      rule: 'the report of its own worker counts when a server accepts no sessions',
       replacements: one('core/detection/suspicion.js', 'return last.fenced &&', 'return false &&'),
       shows: /one of n2, n3 is master/,
     },
   },
   {
-    name: 'I26 a master was fenced once, and one standby has been cut off from it since then',
-    why: 'what its worker showed there stands in a session that outlives the cut, and votes are free for a moment when that worker is started again',
+    name: 'I26 a master was once fenced, and one standby has been cut off from it ever since',
+    why: "the worker's report stays in a session that outlives the cut, and the votes are briefly free when that worker restarts",
     setting: {
       nodes: 3,
       names: 'ANY 1 (n1, n2, n3)',
@@ -58,7 +61,7 @@ export const fenceReports: readonly Scenario[] = [
       stage.expectNotDecided('election-started', 'n3');
     },
     without: {
-      rule: 'such a word is as old as a lease at most',
+      rule: 'such a report counts for lease_ttl at most',
       replacements: one('core/detection/suspicion.js', '&& k.now - last.saidAt < k.settings.leaseTtlMs', ''),
       shows: /one of n3 becomes master/,
     },

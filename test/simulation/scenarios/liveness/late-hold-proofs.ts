@@ -1,4 +1,7 @@
-/** Sync off: the guard ends a paused master whose hold is in force, because its worker is late to go by that (I25, I29). */
+/**
+ * Sync off: the guard must not stop a paused master whose commit hold is in force because the worker proves
+ * the hold late (I25, I29).
+ */
 
 import { one, type Scenario } from '../scenario.js';
 import { mustServe } from '../steps/cluster.js';
@@ -6,8 +9,8 @@ import { paused, pausedAndAlone, servesAfterCut } from '../steps/pauses.js';
 
 export const lateHoldProofs: readonly Scenario[] = [
   {
-    name: 'I25 a paused master is restarted in nearly T while a standby is down',
-    why: 'the proof of its hold is asked for when the guard has acted',
+    name: 'I25 a paused master takes nearly T to restart while a standby is down',
+    why: 'the worker would ask for the proof of the commit hold only after the guard has acted',
     setting: { nodes: 3, names: '' },
     play(stage) {
       paused(stage);
@@ -27,8 +30,8 @@ export const lateHoldProofs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a paused master that is cut off is restarted, and its worker right after',
-    why: 'the guard goes by the time of the stop, the next worker by the end of its own claim',
+    name: 'I25 a paused master that is cut off restarts, and its worker restarts right after',
+    why: 'the guard counts from the stop of the server, but the next worker counts from the start of its claim',
     setting: { nodes: 3, names: '' },
     play(stage) {
       pausedAndAlone(stage);
@@ -43,14 +46,14 @@ export const lateHoldProofs: readonly Scenario[] = [
       servesAfterCut(stage);
     },
     without: {
-      rule: 'a claim in a pause loses its end as soon as its hold is proven',
+      rule: 'a claim in a pause drops its deadline as soon as its commit hold is proven',
       replacements: one('core/election/election.js', 'if (e.holdProven)', 'if (e.mustHold && e.holdProven)'),
       shows: /decided server-retired/,
     },
   },
   {
-    name: 'I25 the worker of a paused master that is cut off is restarted twice',
-    why: 'the hold of the one before passes for names of the user: it is not written again, and so never proven',
+    name: 'I25 the worker of a paused master that is cut off restarts twice',
+    why: "the previous worker's commit hold passes for the user's setting, so it is neither rewritten nor proven",
     setting: { nodes: 3, names: '' },
     play(stage) {
       pausedAndAlone(stage);

@@ -5,7 +5,7 @@ import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { changeNodes, mustServe, removeNode } from '../steps/cluster.js';
 
-/** n2 was away until the master had removed the WAL that it needs. */
+/** n2 stays away until the master has removed the WAL that it needs. */
 function isCopiedFor(stage: Stage, copyMs: number): void {
   stage.host('n2').copyMs = copyMs;
   stage.powerOff('n2');
@@ -18,8 +18,8 @@ function isCopiedFor(stage: Stage, copyMs: number): void {
 
 export const longCopies: readonly Scenario[] = [
   {
-    name: 'I26 a standby is back from a long copy',
-    why: 'it would tell that the master has given no sign of life all the while',
+    name: 'I26 a standby comes back from a long copy',
+    why: 'it would report that the master was silent all that time',
     setting: { nodes: 3, names: '' },
     play(stage) {
       isCopiedFor(stage, 40_000);
@@ -29,14 +29,14 @@ export const longCopies: readonly Scenario[] = [
       stage.expectNotDecided('master-suspected');
     },
     without: {
-      rule: 'the others are looked at during a rejoin',
+      rule: 'the others are polled during a rejoin',
       replacements: one('core/own-server/rejoin.js', 'watchWithoutServer(k, turn);', ''),
       shows: /master-suspected/,
     },
   },
   {
-    name: 'I25 one of three is being copied and reads of a removal that only the master has, which is lost then',
-    why: 'the third needs its vote',
+    name: 'I25 one of three nodes reads of its removal during a copy, and the master is lost before any standby has that removal',
+    why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
     play(stage) {
       isCopiedFor(stage, 40_000);
@@ -48,7 +48,7 @@ export const longCopies: readonly Scenario[] = [
       mustServe(stage, 180_000);
     },
     without: {
-      rule: 'a server that is being remade is started until a majority shows its removal',
+      rule: 'a server that is being copied is restarted until a majority shows its removal',
       replacements: one('core/roles/removal.js', " || k.role.kind === 'rejoining'", ''),
       shows: /^L1: /,
     },
@@ -61,7 +61,7 @@ export const longCopies: readonly Scenario[] = [
       const { nodes } = stage.row('n1');
       isCopiedFor(stage, 120_000);
       stage.until('n2 is stopped', () => stage.server('n2').life === 'down');
-      // So the adapter finds a server that is half copied.
+      // This is how the adapter finds a half-copied server.
       stage.server('n2').cleanShutdown = false;
       stage.forgetDecisions();
       removeNode(stage, 'n2');

@@ -1,4 +1,4 @@
-/** Standbys that need WAL which the master has removed, and one that only seems to. */
+/** Standbys that need WAL which the master has removed, and standbys that only seem to (I25). */
 import { ballotText } from '../../../../src/core/history/ballot.js';
 import { removeWal } from '../../faults/process-faults.js';
 import type { Server } from '../../model/server.js';
@@ -14,8 +14,8 @@ const notOvertaken = one(
 
 export const missingWal: readonly Scenario[] = [
   {
-    name: 'I25 a standby was away for longer than the WAL that it needs is kept',
-    why: 'nobody can send it what it lacks, so it would ask for it for ever',
+    name: 'I25 a standby is away until the WAL that it needs has been removed',
+    why: 'no server can send that WAL, so the standby would ask for it for ever',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.powerOff('n3');
@@ -33,8 +33,8 @@ export const missingWal: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the same, and it was last pointed at that master in an election that failed',
-    why: 'it would wait for the outcome of that election, and it is pointed where it should be',
+    name: 'I25 a standby needs removed WAL, and still has the ballot of a failed election of its master',
+    why: 'it would wait for the outcome of that election, and it already points at the right server',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       const { server } = stage.host('n3');
@@ -49,14 +49,14 @@ export const missingWal: readonly Scenario[] = [
       stage.untilDecision('n3', 'rejoined');
     },
     without: {
-      rule: 'the master takes the ballot of a failed election away also from who is pointed at it',
+      rule: 'the master clears the ballot of a failed election even on a node that points at it',
       replacements: one('core/roles/reconcile-standbys.js', ' || isOutvoted(k, obs));', ');'),
       shows: /n3 decides rejoined/,
     },
   },
   {
-    name: 'I25 the master fails while such a standby waits for its copy',
-    why: 'the next master needs its vote, and it can follow nobody before it is copied',
+    name: 'I25 the master fails while a standby that needs removed WAL waits for its copy',
+    why: "the next master needs that standby's vote, and the standby can follow nobody until it is copied",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
     play(stage) {
       stage.powerOff('n3');
@@ -73,8 +73,8 @@ export const missingWal: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the only standby that is left needs a copy, and the master needs its vote',
-    why: 'the row that would let commits through without standbys is on no majority, and a copied server has no vote',
+    name: 'I25 the only remaining standby needs a copy, and the master needs its vote',
+    why: 'the degraded cluster state reaches no majority, and a server that is being copied has no vote',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.powerOff('n3');
@@ -88,14 +88,14 @@ export const missingWal: readonly Scenario[] = [
       stage.writeThrough('n1');
     },
     without: {
-      rule: 'a master under which nobody can follow lets those leave that must be copied',
+      rule: 'a master that no standby can follow lets the standbys leave for their copy',
       replacements: one('core/roles/master.js', 'if (isStuck(k, turn, m))', 'if (false)'),
       shows: /n2 decides rejoined/,
     },
   },
   {
-    name: 'I25 one of two that vote restarts, and the other one lacks WAL since then',
-    why: 'its row is to be established once more before anything is changed, and commits wait for that standby all the while',
+    name: 'I25 the master of two voters restarts, and its standby needs WAL that was removed since',
+    why: 'the master must establish its cluster state again before any change, and commits wait for that standby meanwhile',
     setting: { nodes: 2, names: 'ANY 1 (n1, n2)', settings: { quorum: 'strict' } },
     play(stage) {
       const { server } = stage.host('n1');
@@ -110,14 +110,14 @@ export const missingWal: readonly Scenario[] = [
       stage.writeThrough('n1');
     },
     without: {
-      rule: 'a master whose commits wait for nobody but a standby to be copied lets that one leave',
+      rule: 'a master whose commits wait only for a standby that needs a copy lets that standby leave',
       replacements: one('core/replication/sync-change.js', '&& isServed(k)', ''),
       shows: /n2 decides rejoined/,
     },
   },
   {
     name: 'I17 a standby replays with a delay, and the master has removed that WAL long ago',
-    why: 'it has all of it, and its people may have paused it to get something back; a copy would destroy that',
+    why: 'the standby has all that WAL, and a copy would destroy data that an operator may have delayed replay to recover',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)', neverMaster: ['n3'] },
     play(stage) {
       const { server } = stage.host('n3');
@@ -134,7 +134,7 @@ export const missingWal: readonly Scenario[] = [
       server.readsWalMs = null;
     },
     without: {
-      rule: 'only who has replayed what it has can lack WAL',
+      rule: 'only a node that has replayed all its WAL can lack WAL',
       replacements: [
         ...one('core/roles/coming-back.js', '(!isSettled(ours) && !mayNeverSettle(ours))', 'false'),
         ...one('core/roles/coming-back.js', '!isSettled(ours) && !ours.waitsForWal', 'false'),
@@ -146,8 +146,8 @@ export const missingWal: readonly Scenario[] = [
     },
   },
   {
-    name: 'I26 a standby replays for long what it has, and the other one is restarted',
-    why: 'both of them and the master vote, so the master has its majority all the while',
+    name: 'I26 one standby takes long to replay its WAL while the other one restarts',
+    why: 'both standbys vote, so the master has a majority all the time',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     play(stage) {
       for (let i = 0; i < 20; i++) stage.writeThrough('n1');
@@ -174,8 +174,8 @@ export const missingWal: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 a promotion that was never finished cannot lead, and the former master has more than it branched off from',
-    why: 'the one waits for a standby that wants the WAL it removed, the other for WAL that nobody can send it',
+    name: 'I25 an unfinished promotion cannot lead, and the former master has WAL beyond its fork',
+    why: 'the promoted node waits for a standby that needs WAL it has removed, and the former master waits for WAL that nobody can send',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       stage.cut('n1', ['n2', 'n3']);
@@ -193,20 +193,20 @@ export const missingWal: readonly Scenario[] = [
       stage.heal('n1');
       stage.boot('n2');
       stage.until('n2 is fenced', () => stage.host('n2').state === 'fenced');
-      // Its server goes on voting for anybody.
+      // Its server keeps giving its vote to any node.
       killWorkerAndGuard(stage.host('n2'));
       stage.boot('n1', 'n3');
       stage.untilMaster('n1', 60_000);
     },
     without: {
-      rule: 'for the former master nobody is ahead who followed such a promotion',
+      rule: 'a node that followed an unfinished promotion is not ahead of the former master',
       replacements: notOvertaken,
       shows: /n1 is master/,
     },
   },
   {
-    name: 'I25 a candidate lacks what two others have, and the one branched off before the end of the other',
-    why: 'with what the former master alone has it could not follow the unfinished promotion any more, and R needs both',
+    name: 'I25 a candidate is behind two nodes, and one of them forked off before the end of the other',
+    why: "with the former master's extra WAL the candidate could no longer follow the unfinished promotion, and R needs both",
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       promoteWithoutRecord(stage);
@@ -216,8 +216,8 @@ export const missingWal: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the former master stands first, and a promotion that was never finished has branched off before its end',
-    why: 'whoever followed it for a moment would have what only it has, and could not follow that promotion any more',
+    name: 'I25 the former master stands first, and an unfinished promotion forked off before the end of its WAL',
+    why: 'a node that followed the former master even briefly could no longer follow that promotion',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3)' },
     play(stage) {
       promoteWithoutRecord(stage);
@@ -228,8 +228,8 @@ export const missingWal: readonly Scenario[] = [
 ];
 
 /**
- * n4 is promoted and dies before its row; only n3 has followed it. n1, the master before, has more than that branched off from, which
- * nobody acknowledged. n2 has neither.
+ * n4 is promoted and dies before it records its epoch. Only n3 has followed it. n1, the former master, has
+ * unacknowledged WAL beyond the fork. n2 has neither.
  */
 function promoteWithoutRecord(stage: Stage): void {
   stage.cut('n1', ['n2', 'n3', 'n4']);

@@ -1,4 +1,4 @@
-/** Nodes that were removed: no commit waits for them, and when they are added again their workers hear of it (I25). */
+/** Removed nodes: no commit waits for them, and their workers notice when they are added again (I25). */
 
 import { removeWal } from '../../faults/process-faults.js';
 import { voterOf } from '../../model/cluster.js';
@@ -6,7 +6,7 @@ import { one, type Scenario, type Without } from '../scenario.js';
 import { changeNodes, crashesForGood, mustServe, removeNode } from '../steps/cluster.js';
 
 const mustAsk: Without = {
-  rule: 'the worker of a removed node looks at the others, unless its server lives on by itself',
+  rule: 'the worker of a removed node polls the others, unless its server runs on its own',
   replacements: one('core/step.js', 'if (!livesAlone(k))', 'if (false)'),
   shows: /L1|rejoined/,
 };
@@ -14,7 +14,7 @@ const mustAsk: Without = {
 export const removedNodes: readonly Scenario[] = [
   {
     name: 'I25 a lost master is removed, comes back, and is added again',
-    why: 'what it has does not fit any more, so the row that registers it does not reach it',
+    why: 'its WAL has diverged, so it never receives the cluster state that registers it',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
     play(stage) {
       stage.isolate('n1');
@@ -34,8 +34,8 @@ export const removedNodes: readonly Scenario[] = [
     without: mustAsk,
   },
   {
-    name: 'I25 a removed node is added again, is cut off before it has that row, and the WAL is gone when it is back',
-    why: 'it follows the master all the while, and its own row does not name it',
+    name: 'I25 a removed node is added again, is cut off before it receives that change, and finds the WAL removed when it is back',
+    why: 'it still points at the master, and its own cluster state does not name it',
     setting: { nodes: 4, names: '' },
     play(stage) {
       removeNode(stage, 'n4');
@@ -53,7 +53,7 @@ export const removedNodes: readonly Scenario[] = [
     without: mustAsk,
   },
   {
-    name: 'I25 a lost master whose server does not start is removed, mended and added again',
+    name: 'I25 a lost master whose server does not start is removed, repaired and added again',
     why: 'nothing else starts that server, and its worker has not seen it answer',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
     play(stage) {
@@ -68,14 +68,14 @@ export const removedNodes: readonly Scenario[] = [
       stage.until('n1 is up', () => stage.server('n1').life === 'up', 300_000);
     },
     without: {
-      rule: 'who is added again is started where it is down',
+      rule: 'the server of a node that is added again is started if it is down',
       replacements: one('core/step.js', 'obs !== null || failure !== null', 'obs !== null'),
       shows: /n1 is up/,
     },
   },
   {
-    name: 'I25 the only standby that the names mean is removed and gone, and then the master is lost',
-    why: 'the files of the next one have that wish in another spelling than the registry, and its commits wait for the removed node',
+    name: 'I25 the only synchronous standby is gone and removed, and the master is then lost',
+    why: "the next master's files spell that configuration differently from the registry, so its commits would wait for the removed node",
     setting: { nodes: 4, names: 'n4' },
     play(stage) {
       stage.powerOff('n4');
@@ -87,7 +87,7 @@ export const removedNodes: readonly Scenario[] = [
       mustServe(stage, 90_000);
     },
     without: {
-      rule: 'where sync is off, names that are in force are the wish, whatever the registry remembers',
+      rule: 'with sync off, the standby names in force are the desired configuration, whatever the registry remembers',
       replacements: one(
         'core/replication/master-sync.js',
         "effective !== '' || registry.syncWish === ''",

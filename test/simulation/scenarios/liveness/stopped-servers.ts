@@ -1,4 +1,7 @@
-/** People stop servers, as they had said before or not, and then another host is lost (I11, I20, I25, I28). */
+/**
+ * Operators stop servers, with or without maintenance mode, and another host is then lost (I11, I20, I25,
+ * I28).
+ */
 import { withMaintenance } from '../../model/planned-work.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -13,8 +16,8 @@ function maintain(stage: Stage, name: string): void {
 
 export const stoppedServers: readonly Scenario[] = [
   {
-    name: 'I20 sync off: a master is cut off and has no guard, and its people restart its server while its lease runs',
-    why: 'others are elected T after the cut, and its worker would fence it T after the stop',
+    name: 'I20 sync off: a master without a guard is cut off, and an operator restarts its server during its lease',
+    why: 'another node is elected T after the cut, but the worker would fence the server only T after the stop',
     setting: { nodes: 3, names: '' },
     play(stage) {
       stage.writeAll();
@@ -40,7 +43,7 @@ export const stoppedServers: readonly Scenario[] = [
   },
   {
     name: 'I25 a standby in maintenance is stopped, and a moment later the master is lost',
-    why: 'the others would wait for it until that work is done',
+    why: 'the other nodes would wait for it until the maintenance is over',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
     play(stage) {
       stage.run(5000);
@@ -52,7 +55,7 @@ export const stoppedServers: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'who is taken down by its people leaves R at once',
+      rule: 'a standby that is stopped for maintenance leaves R at once',
       replacements: one(
         'core/replication/master-sync.js',
         'isTakenDown(k, registry, obs, name) ||',
@@ -62,8 +65,8 @@ export const stoppedServers: readonly Scenario[] = [
     },
   },
   {
-    name: 'I25 the only synchronous standby is in maintenance and runs, its stream is reset, and the master is lost in that moment',
-    why: 'commits would have gone on without it at once, and everybody wait for the master',
+    name: 'I25 the only synchronous standby runs in maintenance, and the master is lost just as its stream is reset',
+    why: 'commits would go on without it at once, and every node would wait for the master',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.run(5000);
@@ -79,21 +82,22 @@ export const stoppedServers: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'whose server answers is not taken down',
+      rule: 'a node whose server answers does not count as stopped',
       replacements: one('core/replication/master-sync.js', " || linkOf(k, name)?.session === 'open'", ''),
       shows: /^L1: /,
     },
   },
   {
-    name: 'I28 the new master of two is lost some seconds after a switchover',
-    why: 'until the old one streams, it goes on alone, and what it acknowledges is nowhere else',
+    name: 'I28 the new master of two nodes is lost some seconds after a switchover',
+    why: 'until the old master streams, the new one commits alone and no other node has those commits',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     play(stage) {
       stage.server('n1').readsWalMs = 0;
       stage.run(5000);
       askSwitchover(stage, 'n2');
       stage.untilMaster('n2');
-      // How long its server takes to start and to be rewound is chance; that its worker loses no time in between is not.
+      // The time to start and rewind the server is random. The test is that the worker loses no time in
+      // between.
       stage.until('n1 is up as a standby', () => stage.server('n1').life === 'up');
       stage.run(500);
       if (stage.decisions('rejoin-started', 'n1').length > 0) stage.untilDecided('n1', 'rejoined');
@@ -102,7 +106,7 @@ export const stoppedServers: readonly Scenario[] = [
       mustServe(stage, 60_000);
     },
     without: {
-      rule: 'the old master looks for the row of the new one',
+      rule: 'the old master polls for the cluster state of the new one',
       replacements: one('core/roles/standby.js', 'observe(k, turn, heir, successorPollMs)', 'undefined'),
       shows: /^L1: /,
     },

@@ -1,4 +1,4 @@
-/** What befalls the cluster of a play: operators, a postmaster that hangs; and what it must bear meanwhile. */
+/** Steps shared by many scenarios: operator actions, faults, and what the cluster must survive. */
 import { openRequest } from '../../../../src/core/model/plan.js';
 import type { Registry, Voter } from '../../../../src/core/model/types.js';
 import { Connection } from '../../model/network.js';
@@ -8,14 +8,14 @@ import type { Server } from '../../model/server.js';
 import type { Stage } from '../stage.js';
 import { killWorkerAndGuard } from './guards.js';
 
-/** del_node on the master: the wish, for all of them at once. */
+/** Calls del_node on the master for all these nodes at once. */
 export function removeNodes(stage: Stage, ...names: readonly string[]): void {
   const row = stage.row('n1');
   const nodes = row.nodes.filter(({ name }) => !names.includes(name));
   stage.server('n1').writeRow({ ...row, nodes, version: row.version + 1 });
 }
 
-/** As `SELECT pgkeeper.switchover('n2')` on n1. */
+/** Does what `SELECT pgkeeper.switchover('n2')` does on n1. */
 export function askSwitchover(stage: Stage, target: string, id = 1): void {
   const { server } = stage.host('n1');
   const { row } = server;
@@ -32,14 +32,14 @@ export function askSwitchover(stage: Stage, target: string, id = 1): void {
   stage.host('n1').hint();
 }
 
-/** Once more where it has failed within a second, as its checkpoint may. */
+/** Requests a switchover, and repeats the request if it fails within a second, as its checkpoint may. */
 export function insistOnSwitchover(stage: Stage, target: string): void {
   askSwitchover(stage, target);
   stage.run(1000);
   if (stage.decisions('switchover-failed').length > 0) askSwitchover(stage, target, 2);
 }
 
-/** What people do to node_info on the master, and its worker is told. */
+/** Changes node_info on the master, and notifies its worker. */
 export function changeNodes(
   stage: Stage,
   change: (nodes: readonly Voter[]) => readonly Voter[],
@@ -50,32 +50,35 @@ export function changeNodes(
   stage.host(master).hint();
 }
 
-/** del_node, and the worker of the master is told. */
+/** Calls del_node on the master, and notifies its worker. */
 export function removeNode(stage: Stage, name: string, master = 'n1'): void {
   changeNodes(stage, (nodes) => nodes.filter((node) => node.name !== name), master);
 }
 
-/** Its server is gone, and does not start: a port that is taken. */
+/** The server crashes and cannot start again, as when its port is taken. */
 export function crashesForGood(stage: Stage, name: string): void {
   stage.server(name).startFails = true;
   stage.server(name).crash('kill -9');
 }
 
-/** That of the master, as systemd does it when it was killed. */
+/** Kills and restarts the worker of n1, as systemd does. */
 export function restartWorker(stage: Stage): void {
   stage.host('n1').killWorker();
   stage.run(200);
   stage.host('n1').startWorker();
 }
 
-/** A host with power, whose server nothing but its worker starts. */
+/** Powers the host on and starts only the worker, which then starts the server. */
 export function workerStartsServer(stage: Stage, name: string): void {
   const host = stage.host(name);
   host.powerOn();
   host.startWorker();
 }
 
-/** n1 is lost. n2 is promoted and never writes its row; n3 has something of that timeline, and both see nobody else. */
+/**
+ * n1 is lost. n2 is promoted and never records its epoch. n3 receives WAL of that timeline, and both are cut
+ * off from the rest.
+ */
 export function promotedWithOneFollower(stage: Stage): void {
   stage.at('n2', 'promoting', () => {
     stage.cut(['n2', 'n3'], ['n1', 'n4', 'n5']);
@@ -86,7 +89,7 @@ export function promotedWithOneFollower(stage: Stage): void {
   stage.until('n3 has something of it', () => stage.server('n3').branch.tli === 2);
 }
 
-/** n1 is lost, and n2 is cut off with the row of its promotion, which nobody else has. */
+/** n1 is lost. n2 is promoted and cut off, so no other node gets its new cluster state. */
 export function promotedAndCutOff(stage: Stage): void {
   stage.at('n2', 'promoting', () => stage.isolate('n2'));
   stage.powerOff('n1');
@@ -94,7 +97,7 @@ export function promotedAndCutOff(stage: Stage): void {
   stage.run(300);
 }
 
-/** n1 is back and is promoted, too: its timeline has the number of the other one. */
+/** n1 comes back and is promoted too. Its timeline gets the same number as that of n2. */
 export function promotedToSameNumber(stage: Stage): void {
   stage.boot('n1');
   stage.untilMaster('n1');
@@ -102,11 +105,14 @@ export function promotedToSameNumber(stage: Stage): void {
   stage.server('n1').crash('kill -9');
   stage.untilDecision('n1', 'promoted');
   stage.untilMaster('n1');
-  // What went on since then is there before n2 and n3 see each other.
+  // n1 writes this WAL before n2 and n3 see each other.
   for (let i = 0; i < 20; i++) stage.write('n1');
 }
 
-/** Less is lost than a cluster can bear: writes are taken again, whoever is still away (L1). */
+/**
+ * The cluster can survive the faults so far, so it must accept writes again whichever nodes are still away
+ * (L1).
+ */
 export function mustServe(stage: Stage, withinMs: number): void {
   const { watcher } = stage.cluster;
   const since = stage.now;
@@ -116,14 +122,17 @@ export function mustServe(stage: Stage, withinMs: number): void {
     watcher.violate('L1', `no writes for ${withinMs} ms while a majority is there`);
 }
 
-/** Others find it dead, by what their side says, and its votes on them are free. It hears nothing, and takes them for slow. */
+/**
+ * To `others`, `name` seems dead, and its votes on them are free. `name` gets no reset and takes them for
+ * slow.
+ */
 export function seemsDead(stage: Stage, name: string, others: readonly string[]): void {
   stage.cut(name, others);
   stage.setPaths(others, [name], 'reject');
   resetVotes(stage, name, others);
 }
 
-/** These voters lose its session, and with it its vote; as standbys they lose its stream. */
+/** These voters end the master's sessions, which frees its votes. As standbys they also lose its stream. */
 export function resetVotes(stage: Stage, master: string, voters: readonly string[]): void {
   for (const voter of voters) {
     stage.endSessionOn(voter, master);
@@ -131,7 +140,7 @@ export function resetVotes(stage: Stage, master: string, voters: readonly string
   }
 }
 
-/** A session of that worker that stays on the voter: its end got lost. */
+/** Leaves a session of `worker` on the voter, as if the packet that closes it was lost. */
 export function leaveSession(stage: Stage, voter: string, worker: string): void {
   const { network } = stage.cluster;
   const connection = new Connection(network, stage.host(worker), stage.server(voter).machine);
@@ -140,7 +149,7 @@ export function leaveSession(stage: Stage, voter: string, worker: string): void 
   });
 }
 
-/** Its postmaster hangs: who comes from elsewhere gets no answer, and those who were there are gone. */
+/** The postmaster hangs: remote connection attempts get no answer, and the sessions of remote workers end. */
 export function acceptsNoSessions(stage: Stage, name: string, but: readonly string[] = []): void {
   const server = stage.server(name);
   const isSpared = (other: string) => other === name || but.includes(other);
@@ -151,7 +160,7 @@ export function acceptsNoSessions(stage: Stage, name: string, but: readonly stri
   for (const { name: other } of stage.cluster.hosts) if (!isSpared(other)) stage.endSessionOn(name, other);
 }
 
-/** n1 is lost, n2 is promoted, and its worker stands still before it writes the row of its epoch. */
+/** n1 is lost and n2 is promoted. The worker of n2 hangs before it records the new epoch. */
 export function stallsAsPromoted(stage: Stage): void {
   stage.powerOff('n1');
   stage.untilDecision('n2', 'promoting');
@@ -159,7 +168,9 @@ export function stallsAsPromoted(stage: Stage): void {
   stage.host('n2').stallWorker();
 }
 
-/** The same; then n2 is cut off when the others have its promotion, but not that row. */
+/**
+ * Like `stallsAsPromoted`. n2 is then cut off when the others have its timeline but not its cluster state.
+ */
 export function promotedWithoutRecord(stage: Stage, others: readonly string[]): void {
   stallsAsPromoted(stage);
   const has = (name: string) => stage.server(name).branch.tli === 2;
@@ -169,14 +180,14 @@ export function promotedWithoutRecord(stage: Stage, others: readonly string[]): 
   stage.untilDecision('n2', 'election-aborted');
 }
 
-/** From now on, whenever another one decides so. */
+/** Expects that `name` is not writable when any other node next makes the decision `before`. */
 export function expectDead(stage: Stage, name: string, before: 'votes-held' | 'promoting'): void {
   for (const { name: other } of stage.cluster.hosts)
     if (other !== name)
       stage.at(other, before, () => stage.expect(`${name} is dead`, !stage.server(name).writable));
 }
 
-/** Both members lost for T while n4 and n5 vote on; n3 comes back later. */
+/** Stops both members of R for T, while n4 and n5 keep voting. The master becomes degraded. */
 export function degrade(stage: Stage): void {
   for (const name of ['n2', 'n3']) stage.server(name).stop(() => undefined);
   stage.untilDecision('n1', 'went-async');
@@ -191,12 +202,12 @@ export function comesBack(stage: Stage, name: string): void {
   stage.until(`${name} streams`, streams);
 }
 
-/** Clients that come all the while: an acknowledgement that slips through is seen. */
+/** Clients write continuously, so that the checkers see any acknowledgement that slips through. */
 export function writeOften(stage: Stage, name: string, forMs: number): void {
   writesOn(stage, [name], forMs, undefined, 50);
 }
 
-/** In the moment in which its server writes such a row, before its worker hears of it. */
+/** Runs `act` when the server writes a matching cluster state, before its worker gets the answer. */
 export function onWrite(stage: Stage, name: string, isIt: (row: Registry) => boolean, act: () => void): void {
   const { server } = stage.host(name);
   const writeRow = server.writeRow.bind(server);
@@ -211,7 +222,7 @@ export function onWrite(stage: Stage, name: string, isIt: (row: Registry) => boo
   };
 }
 
-/** All its connections are taken: new sessions of workers are refused. */
+/** All connection slots of the server are taken, so it refuses new sessions of workers. */
 export function isFull(stage: Stage, name: string, forMs: number): void {
   const { server } = stage.host(name);
   const accept = server.accept.bind(server);
@@ -220,7 +231,9 @@ export function isFull(stage: Stage, name: string, forMs: number): void {
     kind === 'client' || stage.now >= until ? accept(connection, kind, database, answer) : answer('speaks');
 }
 
-/** Its startup process waits for a disk from the request on. Returns what ends that. */
+/**
+ * The startup process waits for a disk from the promotion request on. The returned function ends the wait.
+ */
 export function waitsToPromote(recovery: Recovery): () => void {
   const requestPromotion = recovery.requestPromotion.bind(recovery);
   recovery.requestPromotion = () => {
@@ -235,8 +248,8 @@ export function waitsToPromote(recovery: Recovery): () => void {
 }
 
 /**
- * From the request on its startup process waits for an archive. When it is let go, it gets all that `master` has written from there, replays
- * it bit by bit and leaves recovery at the end. A start of the server ends all that.
+ * The startup process waits for an archive from the promotion request on. When released, it restores all WAL
+ * of `master`, replays it gradually, and then leaves recovery. A restart of the server cancels this.
  */
 function waitsForArchive(recovery: Recovery): (master: Server, bytesEach20Ms: number) => void {
   const { server } = recovery;
@@ -272,8 +285,9 @@ function waitsForArchive(recovery: Recovery): (master: Server, bytesEach20Ms: nu
 }
 
 /**
- * n1 seems dead, n2 is asked to promote and its worker dies; n1 is back and keeps its place in a new epoch. Gives what lets n2 go on
- * (waitsForArchive), and whether a server has the row of that epoch.
+ * n1 seems dead, n2 is asked to promote, and its worker dies. n1 comes back and stays master in a new epoch.
+ * `replays` releases n2 (see `waitsForArchive`). `isNew` says whether a server has the cluster state of that
+ * epoch.
  */
 export function masterOutlivesRequest(stage: Stage): {
   readonly replays: (bytesEach20Ms: number) => void;
@@ -296,7 +310,7 @@ export function masterOutlivesRequest(stage: Stage): {
   return { replays: (bytes) => replays(stage.server('n1'), bytes), isNew };
 }
 
-/** Clients write there all the while, for so long or until that is so. */
+/** Clients write on these servers for `forMs`, or until `until` is true. */
 export function writesOn(
   stage: Stage,
   names: readonly string[],
@@ -310,7 +324,10 @@ export function writesOn(
   }
 }
 
-/** Somebody keeps the vote of `other` until `first` is being promoted, so that no ballots of its worker are there before. */
+/**
+ * A client holds the vote of `other` until `first` is being promoted, so that the worker of `other` writes no
+ * ballots before then.
+ */
 export function standsAlone(stage: Stage, first: string, other: string): void {
   const server = stage.server(other);
   const connection = new Connection(stage.cluster.network, stage.host(other), server.machine);
@@ -322,7 +339,7 @@ export function standsAlone(stage: Stage, first: string, other: string): void {
   });
 }
 
-/** ALTER SYSTEM of synchronous_standby_names, and a reload; null = RESET. */
+/** Sets synchronous_standby_names by ALTER SYSTEM and reloads. null resets it. */
 export function alterStandbyNames(stage: Stage, autoNames: string | null, name = 'n1'): void {
   const server = stage.server(name);
   server.alterSystem({ autoNames });

@@ -1,23 +1,23 @@
-/** Steps of the plays in which a cluster is paused. */
+/** Steps and rule removals for the scenarios with a paused cluster. */
 import { withPause } from '../../model/planned-work.js';
 import { one, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { mustServe } from './cluster.js';
 
-/** pause() or resume() on n1, without a hint to its worker. */
+/** Calls pause() or resume() on n1, without notifying its worker. */
 export function writePause(stage: Stage, pause: 'on' | 'ending'): void {
   const row = stage.row('n1');
   stage.server('n1').writeRow(withPause({ ...row, version: row.version + 1 }, pause));
 }
 
-/** Until all know of it. */
+/** Pauses the cluster, and waits until every node knows. */
 export function paused(stage: Stage): void {
   writePause(stage, 'on');
   stage.host('n1').hint();
   stage.run(5000);
 }
 
-/** In a pause n1 is cut off from all but these, and goes on. */
+/** Pauses the cluster and cuts n1 off from all but `withIt`. n1 stays master. */
 export function pausedAndAlone(stage: Stage, ...withIt: readonly string[]): void {
   paused(stage);
   for (const name of ['n1', ...withIt]) stage.isolate(name);
@@ -25,7 +25,7 @@ export function pausedAndAlone(stage: Stage, ...withIt: readonly string[]): void
   stage.run(40_000);
 }
 
-/** n1 was not fenced, and takes writes once it is reached again. */
+/** Expects that n1 was not fenced, and that writes succeed once the cut heals. */
 export function servesAfterCut(stage: Stage): void {
   stage.expectNotDecided('server-retired', 'n1');
   stage.heal('n1');
@@ -33,13 +33,13 @@ export function servesAfterCut(stage: Stage): void {
 }
 
 export const anySession: Without = {
-  rule: 'with k_r = 0 a pause stands for the lease only in a session that has lasted since this node led under it',
+  rule: 'with k_r = 0, a pause replaces the lease only in a session that has lasted since this node led in that pause',
   replacements: one('core/lease/pause.js', 'return hasLasted ||', 'return true ||'),
   shows: /^S[13]: /,
 };
 
 export const withoutEnd: Without = {
-  rule: 'a pause stands for the lease of a server that takes no session for T only',
+  rule: 'if a server accepts no session, a pause replaces its lease for T only',
   replacements: [
     ...one('core/own-server/own-server.js', ' && !due(k, turn, role.since + failoverTimeMs(k.settings))', ''),
     ...one('core/guard-deadline.js', 'role.wasMaster && mustFence(k)', 'false'),
@@ -47,7 +47,7 @@ export const withoutEnd: Without = {
   shows: /^S[13]: /,
 };
 
-/** Both, for plays of an older rule that they would hide. */
+/** Removes both rules, for scenarios of another rule that they would hide. */
 export const anyPause: Without = {
   ...anySession,
   replacements: [...anySession.replacements, ...withoutEnd.replacements],

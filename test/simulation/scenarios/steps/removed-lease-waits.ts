@@ -1,47 +1,53 @@
-/** Sync off: the core without one of its waits for a lease (I21). There are two that cover each other in most plays: for silence, and for proof. */
+/**
+ * Sync off: rule removals for the two waits for a lease (I21). One waits for silence and one for proof, and
+ * in most scenarios each covers for the other.
+ */
 import { one, type Without } from '../scenario.js';
 
 const bothWaits = 'awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster)';
 
-/** A master that was silent for T has no lease. */
+/** The core assumes that a master which was silent for T has no lease. */
 export const noProof = one('core/election/voting.js', ' || awaitProof(k, turn, e, oldMaster)', '');
 
-/** Whoever has a majority of the votes goes on at once. */
+/** A candidate with a majority of the votes goes on at once. */
 export const noWait = one('core/election/voting.js', bothWaits, 'false');
 
-/** What was waited for once is not judged again. */
+/** A wait that has ended once is not checked again. */
 export const waitsOnce = one('core/election/voting.js', bothWaits, `!(e.isOver ||= !(${bothWaits}))`);
 
-/** What the master's worker says on the voters is no sign of life. */
+/** The activity of the master's worker on the voters does not count as a sign of life. */
 export const noTrace = one(
   'core/links/signs-of-life.js',
   'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);',
   '',
 );
 
-/** Only sights of the master's server are waited for. A mistake that the other waits cover up is made in such a core. */
+/**
+ * Only contact with the master's server counts. A mistake that the other waits would hide is made in this
+ * core.
+ */
 export const sightsAlone = [...noTrace, ...noProof];
 
-/** The lease of a rival is waited for by the own lease_ttl. */
+/** A candidate waits for a rival's lease by its own lease_ttl. */
 export const rivalsByOwnTtl = one(
   'core/lease/lease.js',
   '?? k.now) + failoverTimeMs(k.settings)',
   '?? k.now) + k.settings.leaseTtlMs',
 );
 
-/** It is not asked again in the freeze whether the former master has let go. */
+/** The candidate does not check again while re-pointing whether the former master has given up its lease. */
 export const remembersLetGo = one(
   'core/election/voting.js',
   'if (hasLetGo(k, e, oldMaster))',
   'if ((e.hasLetGo ||= hasLetGo(k, e, oldMaster)))',
 );
 
-/** Nobody gives notice. */
+/** No worker gives notice. */
 export const noNotice = one('core/lease/notice.js', '|| !mayWaitForLease(k)', '|| true');
 
 export const silenceProves: Without = {
   rule: 'silence is no proof that a lease is over',
-  // Who has given notice looks so often that it misses next to nothing.
+  // A worker that has given notice polls so often that it misses almost nothing.
   replacements: [...noProof, ...noNotice],
   shows: /^S[13]: |is dead/,
 };
@@ -54,7 +60,7 @@ export const noticeUnheeded: Without = {
 
 export const rivalsUnawaited: Without = {
   rule: 'the votes are kept until no rival can have a lease',
-  // The wait for the old master may last until then.
+  // The wait for the old master may last just as long.
   replacements: [
     ...one('core/election/rivals.js', '=> leaseOverAt(k, name)', '=> Number.NEGATIVE_INFINITY'),
     ...noProof,

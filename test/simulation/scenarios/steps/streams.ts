@@ -1,4 +1,4 @@
-/** Single commits, and streams that stand still: who has what is decided by the schedule. */
+/** Single commits and stalled streams, by which a scenario decides which node has which WAL. */
 import { Connection } from '../../model/network.js';
 import type { WalReceiver } from '../../model/replication.js';
 import type { Server } from '../../model/server.js';
@@ -12,7 +12,7 @@ export interface Commit {
   acknowledged: boolean;
 }
 
-/** By a client beside the server, never cut off from it. */
+/** Writes one commit through a local client, which no partition affects. */
 export function writeOnce(server: Server): Commit {
   const commit: Commit = { branch: null, lsn: 0, acknowledged: false };
   const connection = new Connection(server.around.network, server.machine, server.machine);
@@ -27,14 +27,14 @@ export function writeOnce(server: Server): Commit {
   return commit;
 }
 
-/** On the voter's side alone. */
+/** Ends the sessions on the voter's side only. */
 export function endSessionsOf(worker: string, server: Server): void {
   for (const session of [...server.sessions])
     if (session.kind === 'worker' && session.owner === worker)
       server.endSession(session, 'cut', 'ended by the voter');
 }
 
-/** Its WAL receiver finds its connection reset. */
+/** Resets the connection of the server's WAL receiver. */
 export function resetStream({ recovery }: Server): void {
   const { receiver } = recovery;
   if (receiver === null) return;
@@ -42,7 +42,9 @@ export function resetStream({ recovery }: Server): void {
   recovery.receiverGone(receiver);
 }
 
-/** The disk under a WAL receiver stands still: what it gets waits. The next receiver of that standby is a new one. */
+/**
+ * The disk under a WAL receiver hangs, so received WAL waits. The standby's next receiver is not affected.
+ */
 export class StalledStream {
   readonly standby: string;
   readonly #receiver: WalReceiver;
@@ -65,14 +67,17 @@ export class StalledStream {
   }
 }
 
-/** Nothing is flushed there any more; what came meanwhile is lost. Returns what ends it, which follows a crash. */
+/**
+ * The server flushes no more WAL, and loses what it receives meanwhile. Call the returned function after a
+ * crash to end that.
+ */
 export function stallDisk(server: Server): () => void {
   const { recovery } = server;
   recovery.received = () => undefined;
   return () => Reflect.deleteProperty(recovery, 'received');
 }
 
-/** Its WAL receiver is gone, and replay that is paused before the end starts no new one. */
+/** Ends the standby's WAL receiver. Replay is paused before the end of the WAL, so no new receiver starts. */
 export function stopsStreaming(stage: Stage, standby: string): void {
   const { recovery } = stage.server(standby);
   recovery.paused = true;
@@ -81,7 +86,10 @@ export function stopsStreaming(stage: Stage, standby: string): void {
   stage.resetStream(standby);
 }
 
-/** No standby gets a walsender there (max_wal_senders). Returns what ends it. */
+/**
+ * The server gives no standby a walsender, as when max_wal_senders is reached. The returned function ends
+ * that.
+ */
 export function takesNoStandby({ senders }: Server): () => void {
   senders.push = (...refused) => {
     for (const { connection } of refused) connection.close(1);
@@ -94,7 +102,7 @@ export function takesNoStandby({ senders }: Server): () => void {
   return () => Reflect.deleteProperty(senders, 'push');
 }
 
-/** Replay stands still there, whoever resumes it (a slow disk). Returns what ends it. */
+/** Replay stalls even if it is resumed, as on a slow disk. The returned function ends that. */
 export function pausesReplay({ recovery }: Server): () => void {
   Object.defineProperty(recovery, 'paused', { configurable: true, get: () => true, set: () => undefined });
   return () => {

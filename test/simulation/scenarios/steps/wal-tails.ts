@@ -1,4 +1,7 @@
-/** How a standby comes to have more of a timeline than the next one branched off from, and what its master sees of it. */
+/**
+ * Steps that give a standby WAL beyond the fork of the next timeline, and that model what its master sees of
+ * it.
+ */
 import { targetOf } from '../../model/configuration.js';
 import { Connection } from '../../model/network.js';
 import { WalSender } from '../../model/replication.js';
@@ -8,9 +11,10 @@ import type { Stage } from '../stage.js';
 import { stallDisk } from './streams.js';
 
 /**
- * A standby that has more of the old timeline than the new master branched off from asks from the start of the segment on, gets that timeline up to
- * the fork, and asks again after wal_retrieve_retry_interval. Each time it shows as streaming for a moment, with its own end as what it has
- * flushed (PostgreSQL: walsender.c, XLogSendPhysical and WalSndLoop; walreceiver.c, XLogWalRcvSendReply). For `silentMs` before it has said nothing yet.
+ * A standby with WAL beyond the new master's fork requests the old timeline from the start of the segment. It
+ * gets that timeline up to the fork, and asks again after wal_retrieve_retry_interval. Each time it briefly
+ * shows as streaming, with its own end as the flush position (PostgreSQL: XLogSendPhysical and WalSndLoop in
+ * walsender.c, XLogWalRcvSendReply in walreceiver.c). For the first `silentMs` it has sent no reply.
  */
 export function asksForOldTimeline(stage: Stage, name: string, master: string, silentMs = 0): void {
   const { world, network } = stage.cluster;
@@ -37,7 +41,7 @@ export function asksForOldTimeline(stage: Stage, name: string, master: string, s
   again();
 }
 
-/** n1 dies with WAL that nobody else has, and that nobody acknowledged. */
+/** n1 dies with unacknowledged WAL that no other node has. */
 function withTail(stage: Stage): void {
   stage.run(1000);
   stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
@@ -46,7 +50,10 @@ function withTail(stage: Stage): void {
   stage.powerOff('n1');
 }
 
-/** n2 is promoted and cut off with n4 before its row is on a majority; n3 gets more of the timeline before from n1, which is lost again. */
+/**
+ * n2 is promoted, and is cut off with n4 before its epoch is established. n3 receives more of the old
+ * timeline from n1, which is then lost again.
+ */
 export function strayMember(stage: Stage): void {
   withTail(stage);
   stage.at('n2', 'promoting', () => stage.cut(['n2', 'n4'], ['n3', 'n5']));
@@ -64,14 +71,17 @@ export function strayMember(stage: Stage): void {
   stage.run(1000);
 }
 
-/** n1 is back with more of its timeline as n2, its successor, dies. Whoever is elected then is lost with commits that no standby has. */
+/**
+ * n1 comes back with more of its timeline just as its successor n2 dies. The next master is then lost with
+ * commits that no standby has.
+ */
 export function backWithTail(stage: Stage, silentMs = 0): void {
   for (const { server } of stage.cluster.hosts) server.seemsToStream = true;
   withTail(stage);
   stage.untilMaster('n2');
   stage.writeThrough('n2');
   stage.run(5000);
-  // They have just seen it: n1 is old enough to vote before T is over.
+  // Both have just seen n2, so n1 is old enough to vote before T is over.
   for (const name of ['n3', 'n4']) stage.host(name).hint();
   stage.run(20);
   stage.powerOff('n2');
