@@ -107,7 +107,7 @@ function addStatus(program: Command, finish: Finish): void {
     .description('Show the nodes, their roles and their lag. Run it on any node.');
   addConnectionOptions(command)
     .option('--json', 'print JSON')
-    .option('--watch', 'refresh every second, until interrupted')
+    .option('--watch [interval]', 'refresh until interrupted (default: every second)')
     .action(async (options) => {
       const { runStatus } = await import('./commands/status.js');
       finish(await runStatus(options));
@@ -249,6 +249,7 @@ function addEvents(program: Command, finish: Finish): void {
   addConnectionOptions(command)
     .option('-n, --limit <number>', 'show this many of the newest events', '50')
     .option('--node <name>', 'show only the events of this node')
+    .option('--since <time>', 'show only events since a time (UTC), or of the last 30min, 1h, 7d, ...')
     .option('-f, --follow', 'keep printing new events, until interrupted')
     .option('--json', 'print JSON; with --follow, one object per line')
     .action(async (options) => {

@@ -1,23 +1,24 @@
 /**
- * Whom an election waits for that may miss acknowledged commits. The core counts members of R; the last master is none, but its data
- * have every acknowledged commit, so it ends the wait as well. Pure.
+ * The nodes that an election waits for while acknowledged commits could be missing. The core counts members
+ * of the synchronous set. The last master is not a member, but it has every acknowledged commit, so its
+ * return also ends the wait. Pure.
  */
 import type { Restriction } from '../../core/history/ranking.js';
 import type { Registry } from '../../core/model/types.js';
 
-/** The last master comes last, unless it is the only one that helps. */
+/** Lists the last master at the end, or alone if no other node can end the wait. */
 export function awaitedOf(
   { master, syncNeeded }: Registry,
   { satisfied, awaited }: Restriction,
-  here: ReadonlySet<string>,
+  present: ReadonlySet<string>,
 ): readonly string[] {
   if (satisfied || master === null) return awaited;
-  // Nobody but the master acknowledged them.
+  // Without synchronous standbys, only the master has every acknowledged commit.
   if (syncNeeded === 0) return [master];
-  return here.has(master) || awaited.includes(master) ? awaited : [...awaited, master];
+  return present.has(master) || awaited.includes(master) ? awaited : [...awaited, master];
 }
 
-/** 'n2', 'n2 or n3', '2 of n2, n3, n4', each perhaps with ', or for n1, the last master'. */
+/** Returns 'n2', 'n2 or n3' or '2 of n2, n3, n4', optionally followed by ', or for n1, the last master'. */
 export function awaitedText(
   { master, syncNeeded }: Registry,
   lacking: number,

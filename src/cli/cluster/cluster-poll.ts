@@ -1,6 +1,7 @@
 /**
- * One look at the whole cluster from where the command runs: the registry of the server asked, then every registered
- * server directly and at the same time, each within a short deadline. Works on an isolated standby too. Reads only.
+ * Polls the whole cluster from the host where the command runs. Reads the registry of the connected server,
+ * then polls all registered servers in parallel, each with a short timeout. Also works on an isolated
+ * standby. Changes nothing.
  */
 import type pg from 'pg';
 import { isForeign, witnessKeyOf } from '../../core/history/foreign-server.js';
@@ -38,19 +39,21 @@ export interface NodePoll {
 }
 
 export interface ClusterPoll {
-  /** Newest registry row found anywhere. */
+  /** The newest cluster state found on any server. */
   readonly registry: Registry;
   /** Registered nodes and witnesses, in order of seqno. */
   readonly nodes: readonly NodePoll[];
   /** node_info of the node with the newest registry. */
   readonly registered: readonly RegisteredNode[];
-  /** The server that was asked, where no node has its name. */
+  /** The connected server, if it is not a registered node. */
   readonly stranger?: Stranger | null;
+  /** The name of the connected server, if it is known. */
+  readonly asked?: string | null;
 }
 
 export interface Stranger {
   readonly name: string;
-  /** When it was removed from the registry, as far as the server asked knows. Null = perhaps it never was a node. */
+  /** When the node was removed from the registry. Null if no event records a removal. */
   readonly removedAt: string | null;
   readonly hasWorker: boolean;
   readonly isWritable: boolean;
@@ -58,10 +61,10 @@ export interface Stranger {
 
 type AskedNode = Omit<Stranger, 'removedAt'>;
 
-/** Longest wait for one server; all are asked at once. */
+/** The timeout for one server. All servers are polled in parallel. */
 const serverPollDeadlineMs = 2000;
 
-/** Looks at a registered server by its own conninfo; every failure is a value. */
+/** Polls a server through its registered conninfo. Returns failures instead of throwing. */
 async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered | Silent> {
   let client: pg.Client | null = null;
   try {
@@ -77,7 +80,7 @@ async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered 
   }
 }
 
-/** The look at the server a command was pointed at. Its failures end the command. */
+/** Polls the connected server. A failure ends the command. */
 export async function pollAsked(session: Session): Promise<Answered> {
   try {
     return await lookAt(session.client, true, null, serverPollDeadlineMs * 2);
@@ -97,10 +100,13 @@ function votersOf(registry: Registry): readonly Voter[] {
   return [...known.values()].sort((a, b) => a.seqno - b.seqno);
 }
 
-/** A newer registry may name servers that the asked one does not know: those are looked at too. */
+/** A newer registry may list servers that the connected server does not know. Each round polls those. */
 const pollRounds = 3;
 
-/** Null when no node is registered. `onBehalfOf`: the node whose own server does not answer, so that another one is asked. */
+/**
+ * Returns null if no node is registered. `onBehalfOf` is the local node, if its server is down and `session`
+ * leads to another node.
+ */
 export async function pollCluster(
   session: Session,
   onBehalfOf: AskedNode | null = null,
@@ -113,18 +119,18 @@ export async function pollCluster(
   }
   let registered = asked.registered;
   let newestOfNodes: Registry = registry;
-  const looks = new Map<string, NodePoll>();
+  const polls = new Map<string, NodePoll>();
   for (let round = 0; round < pollRounds; round++) {
     const known: Registry = registry;
     const missing: readonly Voter[] = votersOf(known).filter(
-      (voter) => looks.get(voter.name)?.voter.conninfo !== voter.conninfo,
+      (voter) => polls.get(voter.name)?.voter.conninfo !== voter.conninfo,
     );
     if (missing.length === 0) break;
     const found = await Promise.all(
       missing.map(async (voter) => ({ voter, look: await pollOrAsked(known, voter, asked) })),
     );
     for (const node of found) {
-      looks.set(node.voter.name, node);
+      polls.set(node.voter.name, node);
       if (node.look.kind !== 'answered') continue;
       const { observation } = node.look;
       const theirs = observation.registry;
@@ -133,21 +139,30 @@ export async function pollCluster(
         newestOfNodes = theirs;
         registered = node.look.registered;
       }
-      // Who takes the vote of a witness judges by the row that it keeps; another server in its place has no say.
+      // An election uses the cluster state that a witness stores, unless a different server answers at the
+      // witness's address.
       const counts = node.voter.kind === 'node' || !isForeign(known, node.voter, observation);
       if (counts && compareRegistry(theirs, registry) > 0) registry = theirs;
     }
   }
   const newest = registry;
+  const nodes = votersOf(newest).flatMap((voter) => polls.get(voter.name) ?? []);
   return {
     registry: newest,
     registered,
-    stranger: await strangerOf(session, newest, onBehalfOf ?? namedBy(asked)),
-    nodes: votersOf(newest).flatMap((voter) => looks.get(voter.name) ?? []),
+    stranger: await unregisteredNode(session, newest, onBehalfOf ?? namedBy(asked)),
+    asked: nameOf(asked, nodes),
+    nodes,
   };
 }
 
-/** By the name in the settings of its server; without one nothing is said. */
+/** A server without pg_keeper.node_name is recognised by its start time. */
+function nameOf({ observation }: Answered, nodes: readonly NodePoll[]): string | null {
+  const same = nodes.find((node) => answered(node)?.observation.startedAt === observation.startedAt);
+  return observation.nodeName ?? same?.voter.name ?? null;
+}
+
+/** Identifies the node by pg_keeper.node_name. Returns null if that is not set. */
 function namedBy({ observation, workers }: Answered): AskedNode | null {
   const name = observation.nodeName;
   if (name === null) return null;
@@ -155,7 +170,7 @@ function namedBy({ observation, workers }: Answered): AskedNode | null {
   return { name, hasWorker, isWritable: !observation.inRecovery };
 }
 
-async function strangerOf(
+async function unregisteredNode(
   session: Session,
   registry: Registry,
   asked: AskedNode | null,
@@ -168,7 +183,7 @@ async function strangerOf(
   return { ...asked, removedAt };
 }
 
-/** The server asked may have been left behind, with the events of an earlier removal. */
+/** Asks the master, because the events of a removed node may end before its latest removal. */
 async function removedAtBy(master: Voter, name: string): Promise<string | null> {
   try {
     const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
@@ -183,7 +198,7 @@ async function removedAtBy(master: Voter, name: string): Promise<string | null> 
   }
 }
 
-/** Null where these events know of none, or of a later registration. */
+/** Returns null if the events show no removal, or show that the node was registered again. */
 async function removalIn(client: pg.Client, name: string): Promise<string | null> {
   const sql = `select to_char(at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as at, code from pgkeeper.events
     where code in ('node-removed', 'node-added') and node = $1 order by id desc limit 1`;
@@ -196,30 +211,27 @@ async function removalIn(client: pg.Client, name: string): Promise<string | null
   }
 }
 
-/** Null where the server asked is a node. */
+/** The warning about a connected server that is not a registered node, or null. */
 export function strangerText({ stranger }: ClusterPoll): string | null {
   if (stranger === undefined || stranger === null) return null;
   const { name, removedAt: at, hasWorker, isWritable } = stranger;
-  const what =
-    at === null
-      ? `${name}, the server asked, is no node of this cluster`
-      : `${name}, the server asked, is no node any more: it was removed at ${at}`;
+  const removal = at === null ? '' : ` (removed at ${at})`;
+  const writes = isWritable ? '. It accepts writes that the cluster will never have: stop it' : '';
   const worker = hasWorker
-    ? 'a worker still runs beside it, which only watches (stop it: systemctl disable --now pgkeeper)'
-    : 'no worker looks after it';
-  const writable = isWritable ? ', but it takes writes, which are lost: stop it' : '';
-  return `${what}${writable}; it has no vote, is never promoted, and ${worker}`;
+    ? 'Its worker still runs but only watches; stop it with: systemctl disable --now pgkeeper'
+    : 'No worker manages it';
+  return `the connected server, ${name}, is not a node of this cluster${removal}${writes}. It has no vote and is never promoted. ${worker}`;
 }
 
-/** The asked server answers already, even where its registered address does not lead there from this host. */
+/** The connected server counts as reachable even if this host cannot reach its registered address. */
 async function pollOrAsked(registry: Registry, voter: Voter, asked: Answered): Promise<Answered | Silent> {
   const look = await pollDirectly(registry, voter);
   return look.kind === 'silent' && asked.observation.nodeName === voter.name ? asked : look;
 }
 
 /**
- * The settings of a node as its server shows them, judged as its worker would: it goes by them after its next start. Where the worker
- * tells what it goes by now, that counts.
+ * Returns a node's settings, validated as its worker would. The server shows the values for the worker's next
+ * start. Values that the running worker reports take precedence.
  */
 export function settingsOfNode(look: Answered, name: string): Judged {
   const entries = settingNames.flatMap((spelling) => {
@@ -233,7 +245,7 @@ export function settingsOfNode(look: Answered, name: string): Judged {
   return { ...judged, settings: judged.settings && { ...judged.settings, ...look.workerSettings } };
 }
 
-/** A worker that said nothing for so long is not there, whatever its last word was. */
+/** A worker that has sent no statement for this long counts as not running. */
 function longestSilenceMs(cluster: ClusterPoll): number {
   const times = cluster.nodes.flatMap(({ voter, look }) => {
     const settings = look.kind === 'answered' ? settingsOfNode(look, voter.name).settings : null;
@@ -242,7 +254,10 @@ function longestSilenceMs(cluster: ClusterPoll): number {
   return 2 * Math.max(5000, ...times);
 }
 
-/** State of a node's worker: by its session on its own server, else on the master, else anywhere. Null = no worker seen. */
+/**
+ * Returns the state of a node's worker, or null if none is seen. Prefers the worker's session on its local
+ * server, then the one on the master, then any other.
+ */
 export function workerStateOf(cluster: ClusterPoll, name: string): string | null {
   const { master } = cluster.registry;
   const order = [...cluster.nodes].sort(
@@ -277,7 +292,10 @@ export function syncOf(registry: Registry): SyncMode {
   return registry.syncNeeded === 0 ? 'degraded' : 'on';
 }
 
-/** The master takes connections, and no commit comes back: too few nodes follow it, or the synchronous set changes just now. */
+/**
+ * True if the master accepts connections but its commits wait. Either too few nodes replicate from it, or the
+ * synchronous set is being changed.
+ */
 export function holdsCommits({ nodes, registry }: ClusterPoll): boolean {
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
   return master?.inRecovery === false && master.names === holdNames;

@@ -1,39 +1,48 @@
-/** The shape of `pgkeeper status --json`: part of the contract with users, so nothing is renamed or left out. */
+/** The shape of `pgkeeper status --json`. Users rely on it: never rename or remove a key. */
 import type { SyncMode } from './cluster-poll.js';
 import type { SyncSet } from './sync-set.js';
 
 export interface NodeStatus {
   readonly name: string;
+  /** Host and port from the registered conninfo. Null if the conninfo names no host. */
+  readonly address: string | null;
   readonly role: 'master' | 'standby' | 'witness';
   readonly state: string;
   readonly reachable: boolean;
+  /** The column of node_info. `would_promote` also accounts for WAL positions and obstacles. */
   readonly is_nextmaster: boolean;
-  /** A member of the present synchronous set. */
+  /** True for a member of the current synchronous set. */
   readonly is_sync: boolean;
+  /** sync_state in the master's pg_stat_replication. Null if the master does not list the node. */
+  readonly sync_state: string | null;
   readonly timeline: number | null;
   readonly lsn: string | null;
   readonly lag_bytes: number | null;
   /** When its worker entered that state, as far as the master knows. */
   readonly since: string | null;
-  /** Whose worker holds this server's vote. */
+  /** The node whose worker holds this server's vote. */
   readonly lease: string | null;
-  /** Of a standby: when it last had a message or a transaction of its master, as far as it can tell now. */
+  /** A standby's last known contact with its master: the last message or replayed transaction. */
   readonly heard_of_master: string | null;
-  /** Is a worker seen beside this server? */
+  /** True if a worker runs for this server. */
   readonly worker: boolean;
-  /** What its worker reports about the disks of the data directory and pg_wal; null = no trouble. */
+  /** The worker's report on the disks of the data directory and pg_wal. Null if they are fine. */
   readonly disk: 'stalled' | 'full' | null;
-  /** Why it could not be reached. */
+  /** Why the server is unreachable. */
   readonly error: string | null;
 }
 
 export interface ClusterStatus {
   readonly epoch: number;
   readonly master: string | null;
+  /** The node whose server answered this command. */
+  readonly asked: string | null;
+  /** As in `pgkeeper explain`: the node that a failover would promote now. */
+  readonly would_promote: string | null;
   readonly sync: SyncMode;
-  /** `on` with fewer needed than wished: standbys are away, or not enough are named. */
+  /** With sync `on`, `needed` is below `wished` if standbys are down or too few are listed. */
   readonly sync_set: SyncSet;
-  /** Nobody is promoted or fenced by itself; ending: resume was asked for. */
+  /** During a pause no node is promoted or fenced automatically. 'ending': resume was requested. */
   readonly pause: 'on' | 'ending' | null;
   readonly quorum: { readonly voters: number; readonly needed: number; readonly held: number };
   readonly nodes: readonly NodeStatus[];

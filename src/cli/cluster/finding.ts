@@ -1,15 +1,15 @@
-/** What `pgkeeper check` found: a fact, how bad it is, and what mends it. */
+/** A finding of `pgkeeper check`: a fact, its severity and its fix. */
 
-/** problem: would prevent or endanger a failover. warning: worth knowing, and no reason to fail. */
+/** A problem prevents or endangers a failover. A warning does not fail the check. */
 export type Level = 'ok' | 'warning' | 'problem';
 
 export interface Finding {
   readonly level: Level;
-  /** The node it is about; null = the cluster. */
+  /** The node concerned, or null for the whole cluster. */
   readonly node: string | null;
   readonly topic: string;
   readonly text: string;
-  /** What to run or write; lines after the first are commands, to be printed whole. Null where nothing is to be done. */
+  /** The fix, or null if none is needed. Lines after the first are commands and are never wrapped. */
   readonly mend: string | null;
 }
 
@@ -23,7 +23,7 @@ export function about(
   return { level, node, topic, text, mend };
 }
 
-/** Of one server. */
+/** A finding about one server. */
 export function finding(
   level: Level,
   server: { readonly name: string },

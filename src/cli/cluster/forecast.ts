@@ -1,6 +1,6 @@
 /**
- * What an election would do now: the core's own ranking and restriction, applied to live looks at every server, with the
- * present master taken for dead if it lives. Pure: looks in, verdict out.
+ * Predicts an election by applying the core's ranking and commit rule to a poll of the cluster. A running
+ * master is treated as failed. Pure.
  */
 
 import { showsLostWal } from '../../core/election/lost-wal.js';
@@ -40,23 +40,23 @@ import { wayOutOf } from './way-out.js';
 
 export interface Place {
   readonly name: string;
-  /** 1 = goes first; null = is no candidate. */
+  /** 1 for the best candidate. Null for a node that is not a candidate. */
   readonly place: number | null;
   readonly reason: string;
 }
 
 export interface Outage {
-  /** The server dies, its host lives. */
+  /** PostgreSQL crashes, and its host stays up. */
   readonly crash_ms: number;
-  /** The host is lost, frozen or cut off. */
+  /** The host is down, hung or partitioned. */
   readonly silence_ms: number;
   readonly failover_time_ms: number;
   readonly fast_failover: boolean;
-  /** Why a crash is treated like silence; null where it is not. */
+  /** Why a crash is detected only by the timeout. Null with fast failover. */
   readonly slow_because: string | null;
-  /** Most a fencing_command may add. */
+  /** The most time that fencing_command can add. */
   readonly fencing_command_ms: number;
-  /** Received but not yet replayed by the one who would be promoted. */
+  /** The WAL that the best candidate has received but not replayed. */
   readonly replay_bytes: number;
 }
 
@@ -69,7 +69,7 @@ export interface Forecast {
   readonly why: string;
   readonly places: readonly Place[];
   readonly blocked_by: readonly string[];
-  /** What ends that, where it is more than waiting: one step a line. */
+  /** How to unblock the failover, one step per line. Null if waiting is enough. */
   readonly way_out: string | null;
   /** `blocks`: the election needs that node, and `blocked_by` has the text. */
   readonly obstacles: readonly (Obstacle & { readonly blocks: boolean })[];
@@ -85,17 +85,20 @@ export interface Forecast {
     readonly sync: SyncMode;
   };
   readonly outage: Outage | null;
-  /** What the verdict does not show, and the operator must know. */
+  /** Other facts that the operator should know. */
   readonly warnings: readonly string[];
 }
 
-export const pausedText = 'the cluster is paused: nobody is promoted until pgkeeper resume';
+export const pausedText = 'the cluster is paused: no node is promoted until pgkeeper resume';
 
-/** Others that would go on without: how long each lower-ranked one waits for a better one, as in core/election. */
+/** How long each candidate waits for a better-ranked one, as in core/election. */
 const rankDelayMs = 250;
-/** Longest try for votes in one round, as in core/election. */
+/** The timeout of one round of voting, as in core/election. */
 const voteBoundMs = 400;
-/** Freeze, promotion and the epoch's row on a majority, on an idle healthy cluster with some reserve. */
+/**
+ * The time to re-point the standbys, promote, and store the epoch on a majority, on an idle cluster, with a
+ * margin.
+ */
 const promotionMs = 500;
 
 export function forecastOf(cluster: ClusterPoll): Forecast {
@@ -118,7 +121,9 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
     blocks: lasting.includes(one) && isNeeded(registry, one.node, election, cleared),
   }));
   const blocking = obstacles.filter(({ blocks }) => blocks);
-  const blocked = [...blocking.map(({ text }) => text), ...blockedBy(cluster, election, masterAlive)];
+  // Report causes only. Votes and commits that are missing because of an obstacle return with its fix.
+  const remaining = blockedBy(cluster, blocking.length === 0 ? election : cleared, masterAlive);
+  const blocked = [...blocking.map(({ text }) => text), ...remaining];
   const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
   const waysOut = [
     ...blocking.map(({ mend }) => mend),
@@ -144,7 +149,7 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
       others.flatMap(({ voter }) => (voter.kind === 'node' && missingCommitsText(cluster, voter.name)) || []),
       heldCommitsOf(cluster).map(({ text, mend }) => `${text}; ${mend}`),
       obstacles.filter(({ blocks }) => !blocks).map(obstacleText),
-      blocked.length === 0 ? (vainCandidacyText(cleared.active[0]?.name, lasting) ?? []) : [],
+      blocked.length === 0 ? (stalledCandidateText(cleared.active[0]?.name, lasting) ?? []) : [],
       (!masterAlive && blocked.length === 0 && found.length === 0 && heldUpText(cluster, first)) || [],
       strangerText(cluster) ?? [],
       twoNodesText(cluster) ?? [],
@@ -158,7 +163,7 @@ interface Election extends Pick<Forecast, 'votes' | 'commits'> {
 }
 
 /** False for a former master that was restored from a backup. */
-function isWhole(former: Observation, nodes: readonly NodePoll[]): boolean {
+function hasAllItsWal(former: Observation, nodes: readonly NodePoll[]): boolean {
   const others = nodes.flatMap((node) => answered(node)?.observation ?? []);
   return former.diverged !== true && !others.some((other) => showsLostWal(former, other));
 }
@@ -166,25 +171,27 @@ function isWhole(former: Observation, nodes: readonly NodePoll[]): boolean {
 /** An election in which only `nodes` take part. */
 function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Election {
   const { registry } = cluster;
-  const here = nodes.filter((node) => isCounted(node) && isVoter(registry, node));
+  const counted = nodes.filter((node) => isCounted(node) && isVoter(registry, node));
   const ranking = rank(
     nodes.flatMap((node) => candidateFor(registry, node) ?? []),
     preferredOf(registry),
   );
   const active = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);
-  const nodesHere = new Set(here.filter(({ voter }) => voter.kind === 'node').map(({ voter }) => voter.name));
+  const presentNodes = new Set(
+    counted.filter(({ voter }) => voter.kind === 'node').map(({ voter }) => voter.name),
+  );
   const former = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
   const verdict = restriction(
     registry,
-    nodesHere,
-    former?.registry?.epoch === registry.epoch && former.readToEnd && isWhole(former, nodes),
+    presentNodes,
+    former?.registry?.epoch === registry.epoch && former.readToEnd && hasAllItsWal(former, nodes),
   );
   return {
     active,
     votes: {
       voters: registry.voters.length,
       needed: neededOf(registry, quorumOf(cluster, active[0]?.name ?? null)),
-      reachable: here.length,
+      reachable: counted.length,
     },
     commits: {
       members: registry.syncMembers,
@@ -192,7 +199,7 @@ function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Electi
       must_be_present: verdict.need,
       present: verdict.have,
       satisfied: verdict.satisfied,
-      awaited: awaitedOf(registry, verdict, nodesHere),
+      awaited: awaitedOf(registry, verdict, presentNodes),
       sync: syncOf(registry),
     },
   };
@@ -218,21 +225,21 @@ function isNeeded(registry: Registry, node: string, election: Election, cleared:
 }
 
 /** `name` ranks first. If its replay is held up, it keeps the votes until catchUpBoundMs (freeze.ts). */
-function vainCandidacyText(name: string | undefined, lasting: readonly Obstacle[]): string | null {
+function stalledCandidateText(name: string | undefined, lasting: readonly Obstacle[]): string | null {
   if (!lasting.some((one) => one.node === name && isOfReplay(one))) return null;
   return `${name} may stand for election first, which adds about 10 s to the outage; pgkeeper priority ${name} 0 prevents that`;
 }
 
-/** States of a node that is to be promoted and is not yet, for a cause that no server shows. */
+/** Worker states of a candidate whose promotion is delayed for a reason that polls cannot see. */
 const heldUp: Partial<Record<string, string>> = {
-  'standby:blocked': 'is standby:blocked all the same',
-  'standby:electing': 'tries at this moment',
+  'standby:blocked': 'is in the state standby:blocked',
+  'standby:electing': 'is running an election now',
 };
 
 function heldUpText(cluster: ClusterPoll, first: Candidate | undefined): string | null {
   const text = first === undefined ? undefined : heldUp[workerStateOf(cluster, first.name) ?? ''];
   if (first === undefined || text === undefined) return null;
-  return `${first.name} ${text}. If it stays so, the log of its worker says why: election-blocked, when the others cannot stream from it, or fencing-command-failed, when its fencing_command fails`;
+  return `${first.name} ${text}. If that lasts, search its worker's log for election-blocked (the other nodes cannot stream from it) or fencing-command-failed (its fencing_command fails)`;
 }
 
 function isVoter(registry: Registry, node: NodePoll): boolean {
@@ -246,7 +253,7 @@ function candidateFor(registry: Registry, node: NodePoll): Candidate | null {
     : candidateOf(node.voter, look.observation, registry);
 }
 
-/** As the core prefers: the first member of R that is not the master. */
+/** The core prefers the first member of the synchronous set that is not the master. */
 function preferredOf(registry: Registry): string | null {
   return registry.syncMembers.find((name) => name !== registry.master) ?? null;
 }
@@ -284,7 +291,7 @@ function placeOf(
   const self = active[place];
   const better = active[place - 1];
   if (self === undefined) return { name, place: null, reason: whyNot(cluster, node, obstacles) };
-  const position = `received ${self.timeline}:${formatLsn(self.received)}, priority ${self.priority}`;
+  const position = `timeline ${self.timeline}, LSN ${formatLsn(self.received)}, priority ${self.priority}`;
   if (better === undefined) return { name, place: 1, reason: position };
   return { name, place: place + 1, reason: `${position}; ${advantage(better, self, registry)}` };
 }
@@ -312,7 +319,7 @@ function blockedBy(cluster: ClusterPoll, election: Election, masterAlive: boolea
   if (pauseOf(registry) !== null) blocks.push(pausedText);
   if (lacksVotes(election))
     blocks.push(
-      `no majority: ${votes.reachable} of ${votes.voters} voters would be there, ${votes.needed} are needed`,
+      `no majority: ${votes.reachable} of ${votes.voters} voters available, ${votes.needed} needed`,
     );
   if (!satisfied) {
     // Nothing waits while there is a master.
@@ -347,7 +354,7 @@ function outageOf(cluster: ClusterPoll, first: Candidate, candidates: number): O
   };
 }
 
-/** With two voters a refused connection may be a cut link, so the core waits there. */
+/** With two voters a refused connection may be a network fault, so the core waits for the timeout. */
 function slowness(settings: Settings, registry: Registry): string | null {
   if (!settings.fastFailover) return 'fast_failover is off';
   return registry.voters.length === 2 ? 'there are only two voters' : null;
@@ -361,9 +368,9 @@ export function outageLines(outage: Outage): readonly string[] {
   const failover = formatDuration(outage.failover_time_ms);
   const lines = [
     outage.fast_failover
-      ? `server crashes, its host lives: noticed at once; writes again within ${seconds(outage.crash_ms)} on a healthy network, usually much sooner`
-      : `server crashes: treated like silence, since ${outage.slow_because}; writes again within ${seconds(outage.crash_ms)}`,
-    `host lost, frozen or cut off: acted upon T = ${failover} after its last sign of life; writes again within ${seconds(outage.silence_ms)}`,
+      ? `if PostgreSQL crashes: detected at once; writes resume within ${seconds(outage.crash_ms)} on a healthy network, usually much sooner`
+      : `if PostgreSQL crashes: detected only by the timeout, because ${outage.slow_because}; writes resume within ${seconds(outage.crash_ms)}`,
+    `if the host is down, hung or cut off: detected T = ${failover} after the last contact; writes resume within ${seconds(outage.silence_ms)}`,
   ];
   if (outage.fencing_command_ms > 0)
     lines.push(`plus fencing_command, at most ${formatDuration(outage.fencing_command_ms)}`);

@@ -1,4 +1,4 @@
-/** Why the master acknowledges no commit, and what lets a majority stream from it again. Pure. */
+/** Why commits wait on the master, and how to make a majority stream from it again. Pure. */
 
 import { mustBeRemade } from '../../core/history/ranking.js';
 import { failureText } from '../connection/failure-text.js';
@@ -13,7 +13,7 @@ export interface HeldCommits {
 /** One entry for each known cause, or one for an unknown cause. Empty while commits are not held. */
 export function heldCommitsOf(cluster: ClusterPoll): readonly HeldCommits[] {
   if (!holdsCommits(cluster)) return [];
-  const text = `commits on ${cluster.registry.master} wait: less than a majority of the nodes streams from it`;
+  const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;
   const unreachable = cluster.nodes.flatMap(({ voter, look }) =>
     look.kind === 'silent' ? [`${voter.name} (${failureText(look.failure)})`] : [],
   );
@@ -21,20 +21,20 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly HeldCommits[] {
     ...replayObstacles(cluster),
     ...awaitingRejoin(cluster).map((name) => ({
       text: `${name} has to be rewound or copied before it can stream`,
-      mend: `the worker of ${name} does that: see its log, and start it if it does not run`,
+      mend: `the worker of ${name} does that: check its log, and start it if it is not running`,
     })),
     ...(unreachable.length === 0
       ? []
       : [
           {
             text: `${unreachable.join(', ')} cannot be reached`,
-            mend: 'bring back the servers that are missing',
+            mend: 'bring back the missing servers',
           },
         ]),
   ];
   if (causes.length > 0) return causes.map((cause) => ({ text: `${text}; ${cause.text}`, mend: cause.mend }));
   const mend =
-    'let the standbys stream again: their logs say why they do not (password, pg_hba.conf, network)';
+    'restore replication: the logs of the standbys show the cause (password, pg_hba.conf, network)';
   return [{ text, mend }];
 }
 

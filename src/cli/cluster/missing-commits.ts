@@ -12,7 +12,7 @@ import {
 import { isServed } from '../../core/replication/established.js';
 import { answered, type ClusterPoll } from './cluster-poll.js';
 
-/** Null = nothing of that kind is known of `name`. */
+/** Returns null if nothing suggests that `name` lacks such commits. */
 export function missingCommitsText({ registry, nodes }: ClusterPoll, name: string): string | null {
   const own = answered(nodes.find(({ voter }) => voter.name === name))?.observation;
   if (own === undefined) return null;
@@ -31,7 +31,7 @@ export function missingCommitsText({ registry, nodes }: ClusterPoll, name: strin
       ? [voter.name]
       : [],
   );
-  // Where no node that answers has more, the rule of the synchronous set decides, as for any standby.
+  // If no reachable node has more WAL, the synchronous set decides, as for any standby.
   if (ahead.length === 0) return null;
   return `${promoted}, at ${formatLsn(own.forkedAt)}, and the WAL after that is on ${ahead.join(', ')}`;
 }

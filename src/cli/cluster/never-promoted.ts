@@ -1,4 +1,4 @@
-/** Every node that could follow the master has priority 0: said before the master is lost, and what there is to do then. Pure. */
+/** Detects that every possible successor of the master has priority 0, and gives the fix. Pure. */
 import { priorityOf } from '../../core/model/plan.js';
 import { answered, type ClusterPoll } from './cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
@@ -8,12 +8,15 @@ export interface NeverPromoted {
   readonly mend: string;
 }
 
-/** By the nodes that answer, and by what set_priority says of the others. Null = some node may be promoted, or nothing is known. */
+/**
+ * Uses the priority that each reachable node reports, and the one from set_priority for the others. Returns
+ * null if some node may be promoted, or if no priority is known.
+ */
 export function neverPromoted(cluster: ClusterPoll): NeverPromoted | null {
   const { registry, nodes } = cluster;
   const pollOf = (name: string) => answered(nodes.find(({ voter }) => voter.name === name))?.observation;
   const master = registry.master ?? '';
-  // One that is back as a standby is a node like the others.
+  // A former master that is now a standby counts like any other node.
   const others = registry.nodes.filter(
     ({ name, kind }) => kind === 'node' && (name !== master || pollOf(name)?.inRecovery === true),
   );
@@ -30,10 +33,10 @@ export function neverPromoted(cluster: ClusterPoll): NeverPromoted | null {
   const isAlive = pollOf(master)?.inRecovery === false;
   const missing = missingCommitsText(cluster, first.name);
   const advice = isAlive
-    ? `pgkeeper priority ${first.name} 100 makes one that may`
-    : `start ${master} again; if it is lost, pgkeeper failover ${first.name} makes that node master all the same`;
+    ? `allow one with: pgkeeper priority ${first.name} 100`
+    : `start ${master} again; if it is lost, pgkeeper failover ${first.name} promotes that node despite its priority`;
   return {
-    text: 'nobody may be promoted: no node but the master has a priority above 0, and 0 is never master',
+    text: 'no node may be promoted: every standby has priority 0',
     mend: missing === null ? advice : `${advice} (${missing})`,
   };
 }

@@ -1,5 +1,6 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
 import { isWorkerSessionSql } from '../../postgres/worker-role.js';
+import { standbyLimits } from '../../process/standby-limits.js';
 
 export interface ForeignSession {
   readonly pid: number;
@@ -19,6 +20,8 @@ export interface ObstacleFacts {
   /** max_standby_streaming_delay; -1 = replay waits for a query for ever. */
   readonly conflictDelayMs: number;
   readonly mayResumeReplay: boolean;
+  /** max_connections and the other settings that must be at least as high on a standby as on its master. */
+  readonly limits?: Readonly<Record<string, number>>;
   /** The recovery conflict in which the startup process waits now. */
   readonly conflict: ConflictKind | null;
   /** Oldest transaction first. PostgreSQL shows the culprits of a lock conflict only; others are suspects. */
@@ -27,7 +30,10 @@ export interface ObstacleFacts {
   readonly voteLockSessions: readonly ForeignSession[];
 }
 
-/** Of pg_locks l. `key`: the SQL of the cluster's system identifier on a witness, of null on a node. */
+/**
+ * A condition on `pg_locks l`. `key` is an SQL expression: the cluster's system identifier on a witness, null
+ * on a node.
+ */
 export const isVoteLockSql = (key: string): string => `(l.locktype = 'advisory' and l.objsubid = 1
   and ((l.classid::bigint << 32) | l.objid::bigint)
     = (select coalesce(${key}::bigint, c.system_identifier) from pg_control_system() c))`;
@@ -66,6 +72,8 @@ export const obstacleFactsSql = (key: string): string => `(
     'applyDelayMs', (select setting::int from pg_settings where name = 'recovery_min_apply_delay'),
     'conflictDelayMs', (select setting::int from pg_settings where name = 'max_standby_streaming_delay'),
     'mayResumeReplay', has_function_privilege('pg_catalog.pg_wal_replay_resume()', 'execute'),
+    'limits', (select json_object_agg(name, setting::int) from pg_settings
+      where name in (${standbyLimits.map((name) => `'${name}'`).join(', ')})),
     'conflict', (select kind from conflict),
     'conflictSessions', ${sessionsSql(isInConflictSql)},
     'voteLockSessions', ${sessionsSql(`exists (select from locks l where l.pid = a.pid and ${isVoteLockSql(key)})`)}))`;

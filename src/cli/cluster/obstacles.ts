@@ -1,7 +1,7 @@
 /**
- * Why a server that answers cannot take part in an election, and the statement that resolves it. A standby
- * follows a new master only when its replay needs more WAL (P8), and a server whose vote lock is
- * taken has no vote to give. A server on another history follows nobody before it is rewound. Pure.
+ * Why a reachable server cannot take part in an election, and how to fix that. A standby follows a new master
+ * only when its replay needs more WAL (P8). A server whose vote lock is taken cannot vote. A server on
+ * another history cannot replicate until it is rewound. Pure.
  */
 import { formatDuration } from '../../text/duration.js';
 import { answered, type ClusterPoll, workerStateOf } from './cluster-poll.js';
@@ -22,13 +22,17 @@ export interface Obstacle {
 const shortWaitMs = 30_000;
 
 export function obstaclesOf(cluster: ClusterPoll): readonly Obstacle[] {
-  const master = cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master);
-  const isMasterAlive = answered(master)?.observation.inRecovery === false;
+  const last = answered(cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master));
+  const master = last?.observation.inRecovery === false ? last : null;
   return cluster.nodes.flatMap(({ voter: { name, kind }, look }) => {
     if (look.kind !== 'answered') return [];
     const ofReplay =
       kind === 'node' && look.observation.inRecovery
-        ? [applyDelay(name, look, isMasterAlive), recoveryConflict(name, look), pausedReplay(name, look)]
+        ? [
+            applyDelay(name, look, master !== null),
+            recoveryConflict(name, look),
+            pausedReplay(name, look, master),
+          ]
         : [];
     const ofHistory = kind === 'node' ? otherHistory(cluster, name, look) : null;
     return [voteLock(name, look), ofHistory, ...ofReplay].filter((obstacle) => obstacle !== null);
@@ -62,7 +66,7 @@ function applyDelay(node: string, look: Answered, isMasterAlive: boolean): Obsta
     node,
     cause: 'apply-delay',
     lasting: hasToWait && applyDelayMs > shortWaitMs,
-    text: `${node} has recovery_min_apply_delay = ${formatDuration(applyDelayMs)}, and can be promoted or follow a new master only up to that long after the last commit`,
+    text: `${node} has recovery_min_apply_delay = ${formatDuration(applyDelayMs)}, so it may take that long before it can be promoted or follow a new master`,
     mend: `on ${node}: ${endApplyDelay}`,
   };
 }
@@ -89,14 +93,31 @@ function recoveryConflict(node: string, { obstacleFacts }: Answered): Obstacle |
   };
 }
 
-function pausedReplay(node: string, { observation, obstacleFacts }: Answered): Obstacle | null {
-  if (!observation.replayPaused) return null;
-  const { mayResumeReplay } = obstacleFacts;
+/**
+ * PostgreSQL pauses replay when the master has a higher limit than the standby. pg_wal_replay_resume() then
+ * shuts the standby down, so it is the wrong fix.
+ */
+function pausedReplay(node: string, standby: Answered, master: Answered | null): Obstacle | null {
+  if (!standby.observation.replayPaused) return null;
+  const { mayResumeReplay, limits = {} } = standby.obstacleFacts;
+  const obstacle = { node, cause: 'replay-paused', lasting: !mayResumeReplay } as const;
+  const tooLow = Object.entries(master?.obstacleFacts.limits ?? {}).filter(
+    ([name, needed]) => (limits[name] ?? needed) < needed,
+  );
+  if (tooLow.length > 0) {
+    const values = tooLow.map(
+      ([name, needed]) => `${name} is ${limits[name]} there and ${needed} on the master`,
+    );
+    const statements = tooLow.map(([name, needed]) => `ALTER SYSTEM SET ${name} = ${needed};`);
+    return {
+      ...obstacle,
+      text: `replay on ${node} is paused because ${values.join(', and ')}`,
+      mend: `raise the ${tooLow.length === 1 ? 'setting' : 'settings'} and restart the standby. Before the restart, on ${node}: ${statements.join(' ')}`,
+    };
+  }
   return {
-    node,
-    cause: 'replay-paused',
-    lasting: !mayResumeReplay,
-    text: `replay on ${node} is paused, and ${mayResumeReplay ? 'an election has to resume it first' : "the workers' role may not resume it"} (if PostgreSQL paused it because a limit such as max_connections is lower than on the master, resuming shuts the server down: raise that limit and restart instead)`,
+    ...obstacle,
+    text: `replay on ${node} is paused, and ${mayResumeReplay ? 'an election has to resume it first' : "the workers' role may not resume it"} (if its log says "insufficient parameter settings", resuming shuts it down: raise that setting and restart the standby instead)`,
     mend: `on ${node}: SELECT pg_wal_replay_resume();`,
   };
 }
@@ -115,7 +136,7 @@ function voteLock(
   };
 }
 
-/** Only its own worker can stop such a server and rewind it. */
+/** Only the node's own worker can stop and rewind such a server. */
 function otherHistory(cluster: ClusterPoll, node: string, { observation }: Answered): Obstacle | null {
   const isOffHistory = !observation.inRecovery || missingCommitsText(cluster, node) !== null;
   if (node === cluster.registry.master || !isOffHistory || workerStateOf(cluster, node) !== null) return null;

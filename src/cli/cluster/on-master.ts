@@ -1,4 +1,7 @@
-/** Commands that write: pointed at a standby, they say where the master is now, or that there is none and what leads to one. */
+/**
+ * For commands that write. On a standby, they report which node is the master, or what to do if there is
+ * none.
+ */
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
 import { failureText } from '../connection/failure-text.js';
 import { ownCall } from '../connection/server-owner.js';
@@ -7,10 +10,13 @@ import { shellWord } from '../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { type ClusterPoll, pollCluster } from './cluster-poll.js';
 
-/** As pgkeeper.refuse_on_standby ends: it knows what this standby has replayed, and nobody but the cluster knows who is master now. */
+/**
+ * The end of the error of pgkeeper.refuse_on_standby. That function knows only what the standby has replayed,
+ * so the cluster is polled for the current master.
+ */
 const refusal = /: this server is a standby$/;
 
-/** As withSession, for what only the master can do. */
+/** Like withSession, for work that only the master can do. */
 export function onMaster<T>(conninfo: string, run: (session: Session) => Promise<T>): Promise<T> {
   return withSession(conninfo, async (session) => {
     try {
@@ -37,10 +43,10 @@ export function notOnStandby({ registry, nodes }: ClusterPoll, command: string):
     last?.look.kind === 'silent' ? `does not answer (${failureText(last.look.failure)})` : 'is a standby now';
   return new CommandFailure(
     exitCodes.refused,
-    `there is no master now, as far as this host can see: ${registry.master}, the last one, ${why}`,
+    `no master is reachable from this host: the last master, ${registry.master}, ${why}`,
     [
-      'pgkeeper explain says who would take over, and what that waits for.',
-      'If it waits for what is gone for good: pgkeeper failover NODE',
+      'pgkeeper explain shows which node would be promoted, and what blocks it.',
+      'If the missing nodes are permanently lost: pgkeeper failover NODE',
     ],
   );
 }

@@ -1,4 +1,4 @@
-/** A command finds no registry that it can read: where the registry is, how to get one, or who has locked it. */
+/** Explains why a command cannot read the registry: it is in another database, not installed, or locked. */
 
 import type pg from 'pg';
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
@@ -13,7 +13,7 @@ export function isMissingObject(error: unknown): boolean {
   return undefinedObject.has(String((error as { readonly code?: unknown }).code ?? ''));
 }
 
-/** Throws where workers have their sessions in another database of that server: every node's registry has the same. */
+/** Throws if the workers are connected to another database of this server. The registry is in that one. */
 export async function refuseOtherDatabase({ client }: Session): Promise<void> {
   const { rows } = await client.query<{ here: string; there: string }>(
     `select current_database() as here, datname as there from pg_stat_activity
@@ -38,7 +38,7 @@ export async function missingObjects(session: Session): Promise<CommandFailure> 
   );
 }
 
-/** After a look that took too long: a server that is merely slow or frozen costs so much more. */
+/** The extra time spent on finding a lock after a poll has timed out. */
 const lockerBoundMs = 1000;
 
 interface Locker {
@@ -47,7 +47,10 @@ interface Locker {
   readonly standby: boolean;
 }
 
-/** Throws where a lock on cluster_state keeps readers out. On a connection of its own: the one that waited is lost. */
+/**
+ * Throws if a lock on cluster_state blocks readers. Opens a new connection, because the one that timed out is
+ * closed.
+ */
 export async function refuseLockedRegistry(conninfo: string): Promise<void> {
   const locker = await lockerOn(conninfo);
   if (locker === undefined) return;
@@ -63,9 +66,9 @@ export async function refuseLockedRegistry(conninfo: string): Promise<void> {
     );
   throw new CommandFailure(
     exitCodes.timeout,
-    `process ${pid} ${granted ? 'holds' : 'waits for'} an exclusive lock on pgkeeper.cluster_state, and nobody can read it`,
+    `process ${pid} ${granted ? 'holds' : 'waits for'} an exclusive lock on pgkeeper.cluster_state, which blocks all readers`,
     [
-      `The master goes on meanwhile. Let that process finish, or end it: SELECT pg_terminate_backend(${pid});`,
+      `The master keeps running. Wait for that process, or terminate it: SELECT pg_terminate_backend(${pid});`,
     ],
   );
 }

@@ -1,6 +1,6 @@
 /**
- * The server of this host is down, and an operator asks for the cluster: what the data directory tells, and the same look through
- * a node that its worker has remembered (pgkeeper.nodes). Reads only.
+ * Polls the cluster through another node when the requested server is down. For a local server, the data
+ * directory gives its last state and the other nodes (pgkeeper.nodes). Changes nothing.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,6 +14,7 @@ import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
 import { serverProcesses } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { textOf } from '../../process/text-of.js';
+import { messageOf } from '../../text/error-text.js';
 import {
   ConnectionFailure,
   connect,
@@ -30,26 +31,26 @@ import { type ClusterPoll, pollCluster } from './cluster-poll.js';
 export interface PollFrom {
   /** Null when no node is registered. */
   readonly cluster: ClusterPoll | null;
-  /** Empty where the server asked has answered; else why not, and who sees what follows. */
+  /** Empty if the requested server answered. Otherwise why it did not, and which node answered instead. */
   readonly notes: readonly string[];
 }
 
-/** Where these and the environment name none, it is not known which data directory a port of this host belongs to. */
+/** These places and the environment are searched for the data directory that belongs to a local port. */
 const workerEnvironment = '/etc/pgkeeper.env';
 const debianClusters = '/etc/postgresql';
-/** For each of the other nodes; they are asked at once. */
+/** The connect_timeout for the other nodes, which are tried in parallel. */
 const connectSeconds = '3';
 
-/** From the server asked, or, where that is the one of this host and down, from another node that it knew. */
+/** Polls through the requested server. If that is a local server and down, uses another node that it knew. */
 export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   let asked: Session;
   try {
     asked = await connect(conninfo);
   } catch (error) {
-    // One that refuses to let us in is not down.
+    // A server that rejects the login is not down.
     if (!(error instanceof ConnectionFailure) || !isSilence(error.kind)) throw error;
     if (hostsOf(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
-    const directory = ownDirectory(conninfo);
+    const directory = localDirectory(conninfo);
     if (directory === null)
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
     if (serverProcesses(directory.path).length > 0) throw error;
@@ -62,7 +63,24 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   }
 }
 
-/** As a failure is reported (main.ts), with what follows on stdout. */
+/** Like pollFromAnywhere. If that fails, polls through one of `others`, which an earlier poll has found. */
+export async function pollWithFallback(conninfo: string, others: readonly KnownNode[]): Promise<PollFrom> {
+  try {
+    return await pollFromAnywhere(conninfo);
+  } catch (error) {
+    for (const node of await answering(others)) {
+      const cluster = await pollThrough(node, null);
+      if (cluster !== null) return { cluster, notes: [messageOf(error), viewText(node)] };
+    }
+    throw error;
+  }
+}
+
+function viewText({ name, conninfo }: KnownNode): string {
+  return `Showing the view of ${name} (${describeTarget(conninfo)}).`;
+}
+
+/** Prints the notes on stderr, in the format of an error (main.ts). */
 export function sayNotes(notes: readonly string[]): void {
   const [failure, ...facts] = notes;
   if (failure === undefined) return;
@@ -76,38 +94,33 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
     lastValue(contents.entries, 'pg_keeper.node_name') ?? process.env['PGKEEPER_NODE_NAME'] ?? null;
   const hasWorker = await workerRuns(path);
   const facts = [
-    `It is the server${name === null ? '' : ` of ${name}`} in ${path}, and it is down: ${pastOf(directory)}.`,
+    `The server${name === null ? '' : ` of ${name}`} in ${path} is down: ${lastStateOf(directory)}.`,
     hasWorker
-      ? 'Its worker runs: journalctl -u pgkeeper, and pgkeeper-start.log in that directory, say more.'
-      : 'No worker runs beside it.',
+      ? 'Its worker is running. See journalctl -u pgkeeper, and pgkeeper-start.log in that directory.'
+      : 'Its worker is not running.',
   ];
   const others = knownNodes(path).filter((node) => node.name !== name);
   for (const node of await answering(others)) {
-    const cluster = await lookThrough(node, name === null ? null : { name, hasWorker, isWritable: false });
+    const cluster = await pollThrough(node, name === null ? null : { name, hasWorker, isWritable: false });
     if (cluster === null) continue;
-    const isOut = name !== null && !cluster.registry.nodes.some((one) => one.name === name);
-    const notes = [
-      failure.message,
-      ...facts,
-      ...(isOut ? [outOfClusterText] : []),
-      `What follows is what ${node.name} (${describeTarget(node.conninfo)}) sees.`,
-    ];
+    const isRemoved = name !== null && !cluster.registry.nodes.some((one) => one.name === name);
+    const notes = [failure.message, ...facts, ...(isRemoved ? [removedText] : []), viewText(node)];
     return { cluster, notes };
   }
   const silent = others.map((node) => node.name).join(', ');
   throw new CommandFailure(failure.exitCode, failure.message, [
     ...facts,
-    ...(silent === '' ? [] : [`The other nodes that it knew do not answer either: ${silent}.`]),
+    ...(silent === '' ? [] : [`The other known nodes do not answer either: ${silent}.`]),
   ]);
 }
 
 const unknownDirectory =
-  'Is that a server of this host? With PGDATA set to its data directory, other nodes are asked instead.';
+  'If that is a local server, set PGDATA to its data directory. pgkeeper then asks the other nodes instead.';
 
-const outOfClusterText =
-  'It is no node any more: do not start it as it is. pgkeeper clone makes a new standby of it (docs/tasks.md, "A host is gone for good").';
+const removedText =
+  'It was removed from the cluster: do not start it with its old data. Use pgkeeper clone to make it a standby again (docs/tasks.md, "A host is gone for good").';
 
-/** In the order in which they were registered. */
+/** Returns the reachable nodes, in order of registration. */
 async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNode[]> {
   const bounded = nodes.map((node) => ({
     ...node,
@@ -119,19 +132,19 @@ async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNod
   return found.filter((node) => node !== null);
 }
 
-function lookThrough(
+function pollThrough(
   { conninfo }: KnownNode,
   own: Parameters<typeof pollCluster>[1],
 ): Promise<ClusterPoll | null> {
   return withSession(conninfo, (session) => pollCluster(session, own)).catch(() => null);
 }
 
-/** How it ended, and what it would come up as. */
-function pastOf({ path, contents }: DataDirectory): string {
+/** Describes how the server stopped, and in which role it would start. */
+function lastStateOf({ path, contents }: DataDirectory): string {
   const isFenced = lastValue(contents.entries, 'pg_keeper.fenced') !== undefined;
   const isStandby = existsSync(join(path, 'standby.signal'));
-  const start = isStandby ? `as a standby${isFenced ? ' that follows nobody yet' : ''}` : 'as a master';
-  return `${endOf(path)}; started, it comes up ${start}`;
+  const start = isStandby ? `as a standby${isFenced ? ' that is fenced' : ''}` : 'as a master';
+  return `${endOf(path)}; it would start ${start}`;
 }
 
 function endOf(path: string): string {
@@ -140,17 +153,17 @@ function endOf(path: string): string {
     if (state === 'shut-down') return 'it was shut down as a master';
     if (state === 'shut-down-in-recovery') return 'it was shut down as a standby';
     if (state === 'in-production')
-      return 'it ended as a master without a shutdown (crash, kill, loss of power)';
+      return 'it stopped as a master without a clean shutdown (crash, kill or power loss)';
     if (state === 'archive-recovery')
-      return 'it ended as a standby without a shutdown (crash, kill, loss of power)';
-    return 'it ended while it was starting or stopping';
+      return 'it stopped as a standby without a clean shutdown (crash, kill or power loss)';
+    return 'it was interrupted during startup or shutdown';
   } catch {
     return 'its control file cannot be read';
   }
 }
 
-/** The data directory of the server that a conninfo of this host leads to. Null where it is not known. */
-function ownDirectory(conninfo: string): DataDirectory | null {
+/** Finds the data directory of the local server that `conninfo` points to, or returns null. */
+function localDirectory(conninfo: string): DataDirectory | null {
   const { port } = targetOf(conninfo);
   for (const place of places()) {
     const directory = readDataDirectory(place);

@@ -1,4 +1,4 @@
-/** One look of a command at one server on an open session: what it is, who has sessions there, which settings it shows. */
+/** Polls one server on an open session: its role, the workers' sessions on it, and its settings. */
 import type pg from 'pg';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
@@ -20,15 +20,15 @@ import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgre
 import { definitions } from '../../settings/settings.js';
 import { isVoteLockSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
 
-/** A worker as its sessions on a server show it. */
+/** A worker, as seen in pg_stat_activity. */
 export interface WorkerSession {
   readonly node: string;
   readonly state: string;
-  /** Since its last statement there. */
+  /** The time since its last statement on this server. */
   readonly silentMs: number;
 }
 
-/** A row of node_info, with what node_state knows, as one server has it. */
+/** A row of node_info joined with node_state, as read on one server. */
 export interface RegisteredNode {
   readonly name: string;
   readonly seqno: number;
@@ -42,7 +42,7 @@ export interface RegisteredNode {
 export interface Answered {
   readonly kind: 'answered';
   readonly observation: Observation;
-  /** Of a witness: who else uses it. */
+  /** For a witness: its other users. */
   readonly neighbours?: Neighbours;
   readonly registered: readonly RegisteredNode[];
   readonly workers: readonly WorkerSession[];
@@ -50,17 +50,19 @@ export interface Answered {
   readonly voteHolder: string | null;
   readonly obstacleFacts: ObstacleFacts;
   readonly serverVersion: number;
-  /** Their wall clock minus ours; true within +- roundTripMs / 2. */
+  /** The server's clock minus this host's, accurate to roundTripMs / 2. */
   readonly clockOffsetMs: number;
   readonly roundTripMs: number;
   /** On a standby: age of the last transaction it has replayed. */
   readonly replayedAgeMs: number | null;
-  /** pg_keeper.* as a session there sees them; flags and environment of its worker may say otherwise. */
+  /** The server's pg_keeper.* settings. The worker's flags and environment may override them. */
   readonly keeperSettings: Readonly<Record<string, string | null>>;
-  /** What its worker says that it goes by. Null = no worker, or one of an older release. */
+  /** The settings that the worker reports. Null without a worker, or with one of an older release. */
   readonly workerSettings: ShownSettings | null;
   /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
+  /** sync_state of pg_stat_replication, by application_name. */
+  readonly syncStates?: ReadonlyMap<string, string | null>;
 }
 
 const detailsSql = (withRegistry: boolean) => `
@@ -70,6 +72,7 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows,
+  (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
@@ -95,6 +98,7 @@ interface DetailsRow {
   readonly replayed_age_ms: string | null;
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
+  readonly sync_states: Readonly<Record<string, string | null>> | null;
   readonly disk_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
   readonly holder: string | null;
@@ -116,20 +120,20 @@ async function observe(
 ): Promise<Pick<Answered, 'observation' | 'neighbours'>> {
   if (witness === null) return { observation: await observeBy(client, 'pgkeeper', withRegistry, deadlineMs) };
   const known = await queryWithDeadline(client, witnessTableSql, [], deadlineMs);
-  const withRow = (known.rows[0] as { readonly known: boolean }).known;
-  const values = witnessValues('pgkeeper', witness, withRow);
-  const { rows } = await queryWithDeadline(client, witnessSql(withRow), values, deadlineMs);
+  const hasState = (known.rows[0] as { readonly known: boolean }).known;
+  const values = witnessValues('pgkeeper', witness, hasState);
+  const { rows } = await queryWithDeadline(client, witnessSql(hasState), values, deadlineMs);
   const observation = witnessObservation(rows[0] as WitnessRow);
-  const beside = await queryWithDeadline(
+  const neighbours = await queryWithDeadline(
     client,
-    neighboursSql(withRow),
+    neighboursSql(hasState),
     neighboursValues(witness),
     deadlineMs,
   );
-  return { observation, neighbours: beside.rows[0] as Neighbours };
+  return { observation, neighbours: neighbours.rows[0] as Neighbours };
 }
 
-/** What one server tells on an open session. */
+/** Polls one server on an open session. */
 export async function lookAt(
   client: pg.Client,
   withRegistry: boolean,
@@ -138,13 +142,13 @@ export async function lookAt(
 ): Promise<Answered> {
   const ask = (text: string, values: readonly unknown[] = []) =>
     queryWithDeadline(client, text, values, deadlineMs);
-  // One snapshot: between row and tables a change could be seen in the one and not in the others.
+  // Use one snapshot, so that cluster_state and the other tables agree.
   await ask('begin isolation level repeatable read, read only; savepoint observed');
   try {
     const seen = await observe(client, withRegistry, witness, deadlineMs);
     // Reading the fork point of such a server fails, and aborts the transaction, if this role may not read files.
     if (isManualPromotion(seen.observation)) await ask('rollback to observed');
-    return await lookInside(ask, seen, withRegistry, witness);
+    return await readDetails(ask, seen, withRegistry, witness);
   } finally {
     await ask('rollback').catch(() => undefined);
   }
@@ -152,7 +156,7 @@ export async function lookAt(
 
 type Ask = (text: string, values: readonly unknown[]) => Promise<pg.QueryResult>;
 
-async function lookInside(
+async function readDetails(
   ask: Ask,
   seen: Awaited<ReturnType<typeof observe>>,
   withRegistry: boolean,
@@ -179,5 +183,6 @@ async function lookInside(
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
     diskNotices: details.disk_notices ?? [],
+    syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

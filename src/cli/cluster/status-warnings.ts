@@ -1,15 +1,21 @@
-/** What `pgkeeper status` warns of, below its table. */
+/** The warnings that `pgkeeper status` prints below its table. */
 import { isForeign } from '../../core/history/foreign-server.js';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
 import { answered, type ClusterPoll, holdsCommits, strangerText, syncOf } from './cluster-poll.js';
 import type { NodeStatus } from './cluster-status.js';
 import { diskFindings } from './disk-findings.js';
+import type { Forecast } from './forecast.js';
 import { neverPromoted } from './never-promoted.js';
+import { obstacleText } from './obstacles.js';
 import { twoNodesText } from './quorum.js';
 import { tooFewSync } from './sync-set.js';
 
-export function warningsOf(cluster: ClusterPoll, nodes: readonly NodeStatus[]): readonly string[] {
+export function warningsOf(
+  cluster: ClusterPoll,
+  nodes: readonly NodeStatus[],
+  { obstacles }: Forecast,
+): readonly string[] {
   const { registry } = cluster;
   const stranger = strangerText(cluster);
   const warnings: string[] = stranger === null ? [] : [stranger];
@@ -25,13 +31,18 @@ export function warningsOf(cluster: ClusterPoll, nodes: readonly NodeStatus[]): 
     else if (!node.worker && node.role !== 'witness') warnings.push(`${node.name} has no running worker`);
   }
   for (const { text, mend } of diskFindings(cluster)) warnings.push(`${text}; ${mend}`);
-  warnings.push(...strayWarnings(cluster, nodes));
+  for (const obstacle of obstacles)
+    if (obstacle.blocks) warnings.push(`failover is blocked: ${obstacleText(obstacle)}`);
+    else if (obstacle.cause === 'replay-paused') warnings.push(obstacleText(obstacle));
+  warnings.push(...notStreamingWarnings(cluster, nodes));
   if (!writable.some((node) => node.name === registry.master))
     for (const node of nodes)
-      if (node.role === 'standby' && node.reachable) warnings.push(heardText(node, registry));
+      if (node.role === 'standby' && node.reachable) warnings.push(lastContactText(node, registry));
   for (const { voter, look } of cluster.nodes)
     if (voter.kind === 'witness' && look.kind === 'answered' && isForeign(registry, voter, look.observation))
-      warnings.push(`another server answers in the place of witness ${voter.name}: its vote is void`);
+      warnings.push(
+        `a different server answers at the address of witness ${voter.name}: its vote does not count`,
+      );
   const registeredOnly = registry.nodes.filter(
     (node) => !registry.voters.some((voter) => voter.name === node.name),
   );
@@ -44,11 +55,11 @@ export function warningsOf(cluster: ClusterPoll, nodes: readonly NodeStatus[]): 
   if (pause !== null)
     warnings.push(
       pause === 'on'
-        ? 'the cluster is paused: nobody is promoted or fenced by itself until pgkeeper resume'
-        : "the cluster is paused until the master's worker holds its votes: pgkeeper resume was asked for",
+        ? 'the cluster is paused: no node is promoted or fenced automatically until pgkeeper resume'
+        : "the cluster is paused until the master's worker holds its votes: pgkeeper resume has been run",
     );
   for (const { name, maintenance } of registry.nodes)
-    if (maintenance === true) warnings.push(`${name} is in maintenance: no candidate`);
+    if (maintenance === true) warnings.push(`${name} is in maintenance and will not be promoted`);
   const request = openRequest(registry);
   if (request !== null)
     warnings.push(
@@ -56,19 +67,19 @@ export function warningsOf(cluster: ClusterPoll, nodes: readonly NodeStatus[]): 
     );
   const tooFew = tooFewSync(registry);
   if (holdsCommits(cluster))
-    warnings.push(`commits on ${registry.master} wait until a majority of the nodes streams from it`);
+    warnings.push(`commits on ${registry.master} wait until a majority of the nodes stream from it`);
   else if (syncOf(registry) === 'degraded')
-    warnings.push('synchronous replication is wished, but no wished standby is there');
+    warnings.push('synchronous replication is degraded: no synchronous standby is connected');
   else if (tooFew !== null) warnings.push(`${tooFew.text}; ${tooFew.mend}`);
   return warnings;
 }
 
-/** Standbys that answer and that the master sends nothing to: what it says of them, so only where it answers. */
-function strayWarnings(
-  { registry, nodes: looks }: ClusterPoll,
+/** Reachable standbys that do not stream from the master. This is known only if the master is reachable. */
+function notStreamingWarnings(
+  { registry, nodes: polls }: ClusterPoll,
   nodes: readonly NodeStatus[],
 ): readonly string[] {
-  const master = answered(looks.find(({ voter }) => voter.name === registry.master));
+  const master = answered(polls.find(({ voter }) => voter.name === registry.master));
   if (master === null || master.observation.inRecovery) return [];
   const streaming = master.observation.replication.filter(({ state }) => state === 'streaming');
   return nodes
@@ -78,19 +89,19 @@ function strayWarnings(
     )
     .map(
       ({ name }) =>
-        `${name} does not stream from ${registry.master}: its server's log and pgkeeper check say why`,
+        `${name} does not stream from ${registry.master}: see its PostgreSQL log, and run pgkeeper check`,
     );
 }
 
-/** An isolated standby: what it has may be that old. */
-function heardText(node: NodeStatus, registry: Registry): string {
-  const master = registry.master === node.name ? 'any master' : `its master ${registry.master}`;
+/** Shows how stale the data of an isolated standby may be. */
+function lastContactText(node: NodeStatus, registry: Registry): string {
+  const master = registry.master === node.name ? 'a master' : `master ${registry.master}`;
   return node.heard_of_master === null
-    ? `${node.name} has heard nothing of ${master} since it was started`
-    : `the newest that ${node.name} has of ${master} is ${ageOf(node.heard_of_master)} old`;
+    ? `${node.name} has had no contact with ${master} since it started`
+    : `${node.name} last had contact with ${master} ${ageOf(node.heard_of_master)} ago`;
 }
 
-/** '3 min', '2 h': how long ago. */
+/** Formats the time since `since`, such as '3 min' or '2 h'. */
 export function ageOf(since: string): string {
   const seconds = Math.max(0, Math.round((Date.now() - Date.parse(since)) / 1000));
   if (seconds < 120) return `${seconds} s`;

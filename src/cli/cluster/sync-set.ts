@@ -1,4 +1,7 @@
-/** Synchronous replication as the master goes by it now: how many standbys a commit waits for, which, and how many were wished. Pure. */
+/**
+ * The synchronous set in force: how many standbys a commit waits for, which ones, and how many are
+ * configured. Pure.
+ */
 
 import type { Registry } from '../../core/model/types.js';
 import { resolveWish } from '../../core/replication/sync-plan.js';
@@ -6,15 +9,15 @@ import { counted } from '../terminal/output.js';
 import type { SyncMode } from './cluster-poll.js';
 
 export interface SyncSet {
-  /** Standbys that a commit waits for. */
+  /** The number of standbys that a commit waits for. */
   readonly needed: number;
-  /** As many as synchronous_standby_names asks for. */
+  /** The number that the configured synchronous_standby_names asks for. */
   readonly wished: number;
-  /** Those that may be the ones. */
+  /** The standbys that can confirm a commit. */
   readonly members: readonly string[];
 }
 
-/** Degraded keeps the members of before in the registry, but no commit waits for them. */
+/** In degraded mode the registry keeps the former members, but no commit waits for them. */
 export function syncSetOf({ syncNeeded, syncWished, syncMembers }: Registry): SyncSet {
   return { needed: syncNeeded, wished: syncWished, members: syncNeeded === 0 ? [] : syncMembers };
 }
@@ -24,19 +27,19 @@ export function syncText(mode: SyncMode, { needed, wished }: SyncSet): string {
   return mode === 'on' && needed < wished ? `${needed} of ${wished}` : mode;
 }
 
-/** Commits wait for fewer standbys than wished. Null = for as many, or for none, which is told in other words. */
+/** Warns if commits wait for fewer standbys than configured. Degraded mode has its own warning. */
 export function tooFewSync(registry: Registry): { readonly text: string; readonly mend: string } | null {
   const { needed, wished, members } = syncSetOf(registry);
   if (needed === 0 || needed >= wished) return null;
   const wish = resolveWish(registry.syncWish, registry.master ?? '', null, registry.nodes);
   const named = wish.kind === 'wish' ? wish.members : [];
-  const away = named.filter((name) => !members.includes(name));
-  const text = `commits wait for ${counted(needed, 'standby', 'standbys')}, and synchronous_standby_names asks for ${wished}`;
+  const missing = named.filter((name) => !members.includes(name));
+  const text = `commits wait for ${counted(needed, 'standby', 'standbys')}, but synchronous_standby_names asks for ${wished}`;
   return {
     text,
     mend:
       named.length < wished
         ? `it names ${counted(named.length, 'other registered node')}: correct the names, or ask for fewer`
-        : `let ${away.join(', ') || 'every standby that it names'} stream again`,
+        : `restore replication to ${missing.join(', ') || 'every standby that it names'}`,
   };
 }

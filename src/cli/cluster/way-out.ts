@@ -3,7 +3,10 @@ import type { ClusterPoll } from './cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
-/** `first`: who would stand. `waitsForLost`: there is no master, and votes or commits are missing. Null = nothing but to wait. */
+/**
+ * `first` is the best candidate. `waitsForLost` is true if there is no master and votes or commits are
+ * missing. Returns null if the operator only has to wait.
+ */
 export function wayOutOf(
   cluster: ClusterPoll,
   first: string | undefined,
@@ -12,5 +15,5 @@ export function wayOutOf(
   if (first === undefined) return neverPromoted(cluster)?.mend ?? null;
   if (!waitsForLost) return null;
   const missing = missingCommitsText(cluster, first);
-  return `bring back the servers that are missing; if they are gone for good, pgkeeper failover ${first} --dry-run says what it costs to go on without them${missing === null ? '' : ` (${missing})`}`;
+  return `bring back the missing servers; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}`;
 }

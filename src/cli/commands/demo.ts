@@ -88,9 +88,11 @@ async function show(cluster: TestCluster, progress: Progress): Promise<void> {
     await watchWriting(writer, progress, writeForMs / 2);
     await writer.stop();
     const audit = await auditWrites([writer], newMaster.server);
-    const [back] = await Promise.all([oldMaster.worker.untilDecision('rejoined', 0, 1000).catch(() => null)]);
+    const [rejoined] = await Promise.all([
+      oldMaster.worker.untilDecision('rejoined', 0, 1000).catch(() => null),
+    ]);
     progress.end();
-    report(failover, audit.acknowledged, audit.lost.length, back?.msg ?? null);
+    report(failover, audit.acknowledged, audit.lost.length, rejoined?.msg ?? null);
     print();
     await runStatus({ dbname: newMaster.server.conninfo() });
     if (audit.lost.length > 0)
@@ -100,7 +102,7 @@ async function show(cluster: TestCluster, progress: Progress): Promise<void> {
   }
 }
 
-function report(failover: Failover, acknowledged: number, lost: number, back: string | null): void {
+function report(failover: Failover, acknowledged: number, lost: number, rejoined: string | null): void {
   const { oldMaster, newMaster, outageMs, steps } = failover;
   print();
   print(`What ${newMaster.name} did after ${oldMaster.name} was killed (ms):`);
@@ -113,7 +115,7 @@ function report(failover: Failover, acknowledged: number, lost: number, back: st
   print(`from the kill to the first acknowledged write   ${outageMs.toFixed(0)} ms`);
   print(`acknowledged rows, counted on ${newMaster.name}                ${acknowledged}`);
   print(`of these lost                                   ${lost}`);
-  print(`${oldMaster.name}: ${back ?? 'standby again'}`);
+  print(`${oldMaster.name}: ${rejoined ?? 'standby again'}`);
 }
 
 /** Lets the client write for `forMs`. On a terminal, shows the growing row count. */
@@ -146,7 +148,7 @@ async function keepRunning(cluster: TestCluster): Promise<void> {
   print(`  ${ownProgram()} status --watch -d "${conninfos[0]}"`);
   print(`  ${ownProgram()} explain -d "${conninfos[0]}"`);
   for (const { name, server } of cluster.nodes)
-    print(`  kill -9 $(head -1 ${server.dataDirectory}/postmaster.pid)   # ${name} dies`);
+    print(`  kill -9 $(head -1 ${server.dataDirectory}/postmaster.pid)   # crash ${name}`);
   print('There is no systemd here to restart a worker that you kill. To start one by hand:');
   for (const { name, worker } of cluster.nodes) {
     print(`  ${name}: pid ${worker.pid}, log ${worker.logPath}`);

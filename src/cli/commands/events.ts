@@ -4,17 +4,19 @@
  */
 import type pg from 'pg';
 import { queryWithDeadline } from '../../postgres/connect.js';
+import { parseDuration } from '../../text/duration.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { connect, connectTimeoutMs, type Session, withSession } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, printJson, say } from '../terminal/output.js';
+import { counted, print, printJson, say } from '../terminal/output.js';
 
 export interface EventsOptions extends ConnectionOptions {
   readonly json?: boolean;
   readonly follow?: boolean;
   readonly limit: string;
   readonly node?: string;
+  readonly since?: string;
 }
 
 interface EventRow {
@@ -27,29 +29,50 @@ interface EventRow {
   readonly details: Readonly<Record<string, unknown>>;
 }
 
-export async function runEvents(options: EventsOptions): Promise<ExitCode> {
+const timestamp = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(?:Z|([+-]\d\d)(?::?(\d\d))?)?)?$/;
+
+/** Parses --since. A timestamp without a zone is in UTC, like the times that this command prints. */
+export function parseSince(text: string, nowMs: number): Date {
+  const duration = parseDuration(text, Number.POSITIVE_INFINITY);
+  if (duration.kind === 'duration') return new Date(Math.max(0, nowMs - duration.ms));
+  const [, day, time = '00:00', seconds = '', hours = '+00', minutes = '00'] = timestamp.exec(text) ?? [];
+  const date = new Date(`${day}T${time}${seconds}${hours}:${minutes}`);
+  // Date would accept February 30 as a day in March.
+  if (day !== undefined && !Number.isNaN(date.getTime()) && new Date(day).toISOString().startsWith(day))
+    return date;
+  throw new CommandFailure(exitCodes.usage, `--since: "${text}" is neither a duration nor a timestamp`, [
+    'Examples: 90s, 30min, 1h, 7d, 2026-01-31, "2026-01-31 14:00" (UTC), 2026-01-31T14:00+01:00',
+  ]);
+}
+
+export async function runEvents(given: EventsOptions): Promise<ExitCode> {
+  const options =
+    given.since === undefined
+      ? given
+      : { ...given, since: parseSince(given.since, Date.now()).toISOString() };
   if (!/^[1-9]\d{0,8}$/.test(options.limit))
     throw new CommandFailure(exitCodes.usage, `--limit ${options.limit}: not a positive number`);
   const conninfo = conninfoOf(options);
   if (options.follow === true) return follow(conninfo, options);
   const rows = await withSession(conninfo, async ({ client }) => {
-    await refuseStranger(client, options.node);
+    await refuseUnknownNode(client, options.node);
     return lastEvents(client, options);
   });
   if (options.json === true) printJson(rows.map(jsonOf));
   else {
     for (const row of rows) print(lineOf(row));
-    if (rows.length === 0) say('no events yet');
+    if (rows.length === 0)
+      say(options.since === undefined ? 'no events yet' : `no events since ${options.since}`);
   }
   return exitCodes.done;
 }
 
 /** Refuses an unknown node name. The name of a removed node is accepted as long as it has events. */
-async function refuseStranger(client: pg.Client, node: string | undefined): Promise<void> {
+async function refuseUnknownNode(client: pg.Client, node: string | undefined): Promise<void> {
   if (node === undefined) return;
   try {
-    const told = await client.query('select from pgkeeper.events where node = $1 limit 1', [node]);
-    if (told.rows.length > 0) return;
+    const events = await client.query('select from pgkeeper.events where node = $1 limit 1', [node]);
+    if (events.rows.length > 0) return;
     // Use the view, because a role that may read events need not have access to the table of witnesses.
     const { rows } = await client.query<{ name: string }>('select name from pgkeeper.status');
     const names = rows.map(({ name }) => name);
@@ -65,17 +88,23 @@ async function refuseStranger(client: pg.Client, node: string | undefined): Prom
 }
 
 const columns = 'select id::text, at, epoch::text, node, code, sentence, details from pgkeeper.events';
+const filter = '($2::text is null or node = $2) and ($3::timestamptz is null or at >= $3)';
 
 /**
  * Returns the newest events, sorted by time and not by id. A worker without a master stores its events late.
+ * Reports on stderr if --limit cut off older events.
  */
 async function lastEvents(client: pg.Client, options: EventsOptions): Promise<readonly EventRow[]> {
   try {
+    const limit = Number(options.limit);
     const { rows } = await client.query<EventRow>(
-      `select * from (${columns} where $2::text is null or node = $2 order by pgkeeper.events.id desc limit $1) e order by e.at, e.id::bigint`,
-      [options.limit, options.node ?? null],
+      `select * from (${columns} where ${filter} order by pgkeeper.events.id desc limit $1) e order by e.at, e.id::bigint`,
+      [limit + 1, options.node ?? null, options.since ?? null],
     );
-    return rows;
+    if (rows.length <= limit) return rows;
+    say(`showing only the newest ${counted(limit, 'event')}; use --limit for more`);
+    const extra = rows.reduce((a, b) => (BigInt(a.id) < BigInt(b.id) ? a : b));
+    return rows.filter((row) => row !== extra);
   } catch (error) {
     throw sqlFailure(error);
   }
@@ -95,7 +124,7 @@ function lineOf(row: EventRow): string {
  * How many ids before the newest are read again. An id is assigned at insert, not at commit, so a lower id
  * can become visible after a higher one.
  */
-const lookBack = 200;
+const rereadIds = 200;
 const pollMs = 1000;
 
 class Follower {
@@ -148,25 +177,25 @@ class Follower {
 
   async #read({ client, conninfo }: Session): Promise<void> {
     if (!this.#primed) {
-      await refuseStranger(client, this.#options.node);
+      await refuseUnknownNode(client, this.#options.node);
       for (const row of await lastEvents(client, this.#options)) this.#show(row);
       const { rows } = await client.query<EventRow>(
-        `${columns} order by pgkeeper.events.id desc limit ${lookBack}`,
+        `${columns} order by pgkeeper.events.id desc limit ${rereadIds}`,
       );
       for (const row of rows) this.#mark(row);
       this.#primed = true;
       return;
     }
-    const from = this.#newest - BigInt(lookBack);
+    const from = this.#newest - BigInt(rereadIds);
     // The host may have vanished: TCP alone would notice after many minutes.
     const { rows } = await queryWithDeadline(
       client,
-      `${columns} where id > $1 and ($2::text is null or node = $2) order by pgkeeper.events.id`,
-      [String(from), this.#options.node ?? null],
+      `${columns} where id > $1 and ${filter} order by pgkeeper.events.id`,
+      [String(from), this.#options.node ?? null, this.#options.since ?? null],
       connectTimeoutMs(conninfo),
     );
     for (const row of rows as EventRow[]) if (!this.#seen.has(row.id)) this.#show(row);
-    for (const id of this.#seen) if (BigInt(id) <= from - BigInt(lookBack)) this.#seen.delete(id);
+    for (const id of this.#seen) if (BigInt(id) <= from - BigInt(rereadIds)) this.#seen.delete(id);
   }
 
   #mark(row: EventRow): void {

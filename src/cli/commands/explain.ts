@@ -1,4 +1,7 @@
-/** `pgkeeper explain`: who would be promoted now, why, why not the others, what blocks it, how long writes would be out. */
+/**
+ * `pgkeeper explain`: which node would be promoted now and why, what blocks it, and how long the outage would
+ * be.
+ */
 
 import type { Finding } from '../cluster/finding.js';
 import { type Forecast, forecastOf, outageLines } from '../cluster/forecast.js';
@@ -25,7 +28,10 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
   return notes.length === 0 ? exitCodes.done : exitCodes.cannotConnect;
 }
 
-/** Whom the others could not follow is not promoted, and no look at the servers shows that. */
+/**
+ * Adds the warnings of `check` about nodes that the others could not replicate from. A poll does not show
+ * that.
+ */
 export function withRefusals(forecast: Forecast, following: readonly Finding[]): Forecast {
   const refusals = following.flatMap(({ level, node, text }) =>
     level === 'problem' ? [`${node} ${text}; pgkeeper check shows how to fix it`] : [],
@@ -34,7 +40,6 @@ export function withRefusals(forecast: Forecast, following: readonly Finding[]):
 }
 
 export function linesOf(forecast: Forecast): readonly string[] {
-  const { votes } = forecast;
   return [
     ...headline(forecast),
     '',
@@ -43,23 +48,20 @@ export function linesOf(forecast: Forecast): readonly string[] {
         ` ${item(`${place ?? '-'}  ${name}: ${place === null ? 'not promoted, ' : ''}${reason}`)}`,
     ),
     '',
-    item(
-      `Votes: ${votes.reachable} of ${votes.voters} would be there, ${votes.needed} ${votes.needed === 1 ? 'is' : 'are'} needed.`,
-    ),
-    item(`Acknowledged commits: ${commitsText(forecast)}`),
-    // What stands against a promotion blocks nothing while there is a master.
+    ...requirements(forecast).map(item),
+    // While there is a master, nothing is blocked yet.
     ...forecast.blocked_by.map((block) =>
       item(`${forecast.master_alive ? 'Would be blocked' : 'Blocked'}: ${block}.`),
     ),
-    ...(forecast.way_out?.split('\n') ?? []).map((step) => item(`Way out: ${sentence(step)}`)),
+    ...(forecast.way_out?.split('\n') ?? []).map((step) => item(`Fix: ${sentence(step)}`)),
     ...forecast.warnings.map((warning) => item(`Warning: ${sentence(warning)}`)),
     ...outageText(forecast),
   ];
 }
 
-/** How long the way to the new master is says nothing where nobody may go it. */
+/** An estimate of the outage makes sense only if a node can be promoted. */
 function outageText({ outage, would_promote: next }: Forecast): readonly string[] {
-  if (next === null) return ['Outage: for as long as nobody can be promoted.'];
+  if (next === null) return ['Outage: until a node can be promoted.'];
   if (outage === null) return [];
   return ['Outage:', ...outageLines(outage).map((line) => `  ${wrapped(line, '  ')}`)];
 }
@@ -76,17 +78,29 @@ function item(text: string): string {
 function headline(forecast: Forecast): readonly string[] {
   const { master, epoch, master_alive: alive, would_promote: next, why } = forecast;
   const now = alive
-    ? `Master of epoch ${epoch} is ${master}. If it failed now`
-    : `The master of epoch ${epoch}, ${master ?? 'unknown'}, does not answer as master. Now`;
-  if (next === null) return [item(`${now}, nobody would be promoted.`)];
-  return [item(`${now}, ${next} ${alive ? 'would be promoted' : 'is the one to be promoted'}: ${why}.`)];
+    ? `The master is ${master} (epoch ${epoch}). If it failed now,`
+    : `The last master, ${master ?? 'unknown'} (epoch ${epoch}), is unreachable or is now a standby.`;
+  if (next === null) return [item(`${now} ${alive ? 'no node would' : 'No node can'} be promoted.`)];
+  return [item(`${now} ${next} ${alive ? 'would be promoted' : 'is next to be promoted'}: ${why}.`)];
+}
+
+/** A node with an obstacle is named, not counted as missing: low counts would suggest that it is down. */
+function requirements(forecast: Forecast): readonly string[] {
+  const { votes, obstacles } = forecast;
+  const needed = new Set(obstacles.filter(({ blocks }) => blocks).map(({ node }) => node));
+  const available = (count: number): string => (needed.size === 0 ? `, ${count} available` : '');
+  return [
+    `Votes: ${votes.needed} of ${votes.voters} needed${available(votes.reachable)}.`,
+    `Acknowledged commits: ${commitsText(forecast)}${forecast.commits.sync === 'on' ? available(forecast.commits.present) : ''}.`,
+    ...(needed.size === 0 ? [] : [`The election depends on ${[...needed].join(', ')}.`]),
+  ];
 }
 
 function commitsText({ commits, master }: Forecast): string {
-  const { sync, members, needed, must_be_present: must, present } = commits;
+  const { sync, members, needed, must_be_present: must } = commits;
   if (sync === 'off')
-    return 'synchronous replication is off, so what only the master has would be lost with it.';
+    return 'synchronous replication is off, so commits that only the master has would be lost';
   if (sync === 'degraded')
-    return `synchronous replication is degraded: until a wished standby is back only ${master ?? 'the last master'} has all of them.`;
-  return `each is on at least ${needed} of {${members.join(', ')}}. ${must} of these must be there for a promotion, ${present} would be.`;
+    return `synchronous replication is degraded: until a synchronous standby is back, only ${master ?? 'the last master'} has all of them`;
+  return `every commit is on at least ${needed} of ${members.join(', ')}. Of these nodes: ${must} needed`;
 }

@@ -1,6 +1,7 @@
 /**
- * `pgkeeper failover NODE`: the way out where nobody is master and nobody will be by itself. Says first what is there, what
- * is awaited and what could be lost, asks for a typed confirmation, then lends the operator's word to that node's worker.
+ * `pgkeeper failover NODE`: promotes a standby when there is no master and automatic failover is blocked.
+ * Shows what is missing and what could be lost, asks for confirmation, then sends the failover request to
+ * that node's worker.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -42,7 +43,7 @@ export interface FailoverOptions extends ConnectionOptions {
   readonly timeout: string;
 }
 
-/** What the operator has to know before the word is given. */
+/** What the operator must know before confirming. `--json` prints it. */
 interface Outlook {
   readonly target: string;
   readonly epoch: number;
@@ -50,18 +51,21 @@ interface Outlook {
   readonly received: string;
   /** Voters that do not answer. */
   readonly gone: readonly string[];
-  /** Less than a majority answers: those that do not are given up as voters. */
+  /** True if no majority is reachable. The failover then removes the unreachable voters. */
   readonly majority_lost: boolean;
-  /** Nodes of which one or more may have acknowledged commits that are not here. */
+  /** Unreachable nodes that may have acknowledged commits which the target lacks. */
   readonly awaited: readonly string[];
   /** Why the target may lack acknowledged commits that the election cannot give it. */
   readonly lacks_commits: string | null;
   readonly blocked_by: readonly string[];
-  /** Of the target, and of the nodes that an election needs. */
+  /** The obstacles on the target and on the nodes that an election needs. */
   readonly obstacles: readonly Obstacle[];
-  /** A master out of sight that nobody has fenced, because of a pause, and that may acknowledge commits without the others. */
+  /** An unreachable master that was not fenced because of a pause, and that may still acknowledge commits. */
   readonly unfenced: string | null;
-  /** Synchronous replication is wished, and no other node answers: it ends, or is degraded. */
+  /**
+   * True if synchronous replication is configured and no other node is reachable. It then ends or is
+   * degraded.
+   */
   readonly loses_sync: boolean;
   readonly needs_acceptance: boolean;
 }
@@ -85,12 +89,12 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
       `${target} is not promoted: it could lose acknowledged commits`,
       [
         outlook.lacks_commits === null
-          ? 'Bring back what is awaited: then it goes on by itself.'
+          ? 'Bring back the missing nodes, and the failover proceeds automatically.'
           : 'Choose another node: pgkeeper explain ranks them.',
-        `If ${outlook.lacks_commits === null ? 'that is gone for good' : 'no other is left'}: pgkeeper failover ${target} --accept-data-loss`,
+        `If ${outlook.lacks_commits === null ? 'they are permanently lost' : 'no other node is left'}: pgkeeper failover ${target} --accept-data-loss`,
       ],
     );
-  if (options.yes !== true) await confirmStill(outlook, options);
+  if (options.yes !== true) await confirmUnchanged(outlook, options);
   const session = await connect(node.voter.conninfo);
   try {
     await lendWord(session.client, {
@@ -108,25 +112,28 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   return exitCodes.done;
 }
 
-/** Accepting a loss lets the election go on without other nodes. It does not help the target itself. */
+/** --accept-data-loss lets the election proceed without other nodes. It removes no obstacle on the target. */
 function refuseObstacles({ target, obstacles }: Outlook, { acceptDataLoss }: FailoverOptions): void {
-  const inTheWay = obstacles.filter(({ node }) => node === target || acceptDataLoss !== true);
-  if (inTheWay.length > 0)
+  const blocking = obstacles.filter(({ node }) => node === target || acceptDataLoss !== true);
+  if (blocking.length > 0)
     throw new CommandFailure(
       exitCodes.refused,
-      `${target} is not promoted: ${inTheWay.map(({ text }) => text).join('; ')}`,
-      inTheWay.map(({ mend }) => mend),
+      `${target} is not promoted: ${blocking.map(({ text }) => text).join('; ')}`,
+      blocking.map(({ mend }) => mend),
     );
 }
 
-/** People may think for an hour. By then another master may have acknowledged commits of which they were told nothing. */
-async function confirmStill(told: Outlook, options: FailoverOptions): Promise<void> {
-  await confirm(told.target);
+/**
+ * Polls again after the confirmation. While the operator was deciding, another master may have acknowledged
+ * commits.
+ */
+async function confirmUnchanged(shown: Outlook, options: FailoverOptions): Promise<void> {
+  await confirm(shown.target);
   const cluster = await withSession(conninfoOf(options), pollCluster);
-  const now = cluster === null ? null : outlookOf(cluster, standbyNamed(cluster, told.target));
-  if (!isDeepStrictEqual(now, told))
+  const now = cluster === null ? null : outlookOf(cluster, standbyNamed(cluster, shown.target));
+  if (!isDeepStrictEqual(now, shown))
     throw new CommandFailure(exitCodes.refused, 'the cluster has changed meanwhile; nothing was done', [
-      'Run the command again: it may have more to tell.',
+      'Run the command again to see the current state.',
     ]);
 }
 
@@ -137,12 +144,12 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   if (forecast.master_alive && forecast.master === target)
     throw new CommandFailure(
       exitCodes.refused,
-      `${target} is master already, of epoch ${forecast.epoch}, and answers: nothing is to be done`,
+      `${target} is master already (epoch ${forecast.epoch}) and is reachable: nothing to do`,
     );
   if (forecast.master_alive)
     throw new CommandFailure(
       exitCodes.refused,
-      `${forecast.master} is master of epoch ${forecast.epoch} and answers: nothing is to be given up`,
+      `${forecast.master} is master of epoch ${forecast.epoch} and is reachable: no failover is needed`,
       [`To make ${target} master without loss: pgkeeper switchover ${target}`],
     );
   if (answered(node) === null)
@@ -150,7 +157,7 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
       'Start its server and its worker, or choose another node.',
     ]);
   if (workerStateOf(cluster, target) === null)
-    throw new CommandFailure(exitCodes.refused, `no worker runs beside ${target}, so nobody can promote it`, [
+    throw new CommandFailure(exitCodes.refused, `${target} has no running worker, so it cannot be promoted`, [
       'On its host: pgkeeper worker (or systemctl start pgkeeper)',
     ]);
   return node;
@@ -164,10 +171,10 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
   const obstacles = forecast.obstacles.filter(
     (one) => one.blocks || (one.lasting && one.node === node.voter.name),
   );
-  // A voter with an obstacle answers, so it is not given up.
+  // A voter with an obstacle is reachable, so it is not removed.
   const answering = new Set(obstacles.filter(({ blocks }) => blocks).map((one) => one.node)).size;
   const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
-  // A priority of 0 and a pause keep a node from standing by itself; nothing is lost by its being named.
+  // Priority 0 and a pause only prevent automatic promotion. Overriding them loses no data.
   const harmless = [neverPromoted(cluster)?.text, pausedText];
   const lacksCommits = missingCommitsText(cluster, node.voter.name);
   const isLoss =
@@ -191,8 +198,9 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
 }
 
 /**
- * As pgkeeper.resume asks on a standby: with synchronous replication in force its commits need nodes that follow the new master. Not where
- * a loss is accepted: it may have those that are given up, or have gone on without any by a row that nobody here has got.
+ * The same rule as pgkeeper.resume on a standby. With synchronous replication on, the old master cannot
+ * commit, because it needs nodes that now follow the new master. That does not hold if data loss is accepted:
+ * the old master may still reach the removed nodes, or may have entered degraded mode unseen.
  */
 function unfencedMaster({ registry, nodes }: ClusterPoll, isLoss: boolean): string | null {
   if (pauseOf(registry) === null || (registry.syncNeeded > 0 && !isLoss)) return null;
@@ -203,73 +211,84 @@ function unfencedMaster({ registry, nodes }: ClusterPoll, isLoss: boolean): stri
 
 function linesOf(outlook: Outlook): readonly string[] {
   const { target, gone, awaited, last_master: master } = outlook;
+  const [timeline, lsn] = outlook.received.split(':');
   const lines = [
-    `${target} has received ${outlook.received}. Last master: ${master ?? 'unknown'}, epoch ${outlook.epoch}.`,
-    gone.length === 0 ? 'Every voter answers.' : `These do not answer: ${gone.join(', ')}.`,
+    `${target} has received WAL up to timeline ${timeline}, LSN ${lsn}. Last master: ${master ?? 'unknown'}, epoch ${outlook.epoch}.`,
+    gone.length === 0 ? 'All voters are reachable.' : `Unreachable: ${gone.join(', ')}.`,
     ...outlook.blocked_by.map((block) =>
-      block === pausedText ? 'The cluster is paused: that ends with it.' : `Blocked: ${block}.`,
+      block === pausedText ? 'The cluster is paused. This failover ends the pause.' : `Blocked: ${block}.`,
     ),
-    ...outlook.obstacles.map(({ mend }) => `Way out: ${mend}`),
+    ...outlook.obstacles.map(({ mend }) => `Fix: ${mend}`),
   ];
   if (outlook.lacks_commits !== null)
     lines.push(`Warning: ${outlook.lacks_commits}. Those commits would be lost.`);
   if (outlook.unfenced !== null)
     lines.push(
-      `Nobody has fenced ${outlook.unfenced} in the pause. Make sure that it is down: else it goes on taking writes, which would be lost.`,
+      `${outlook.unfenced} was not fenced, because the cluster is paused. Make sure that it is down. Otherwise it keeps accepting writes, which would be lost.`,
     );
   if (awaited.length > 0)
     lines.push(
-      `What only ${awaited.join(' or ')} may have, and ${target} has not, would be lost: commits that were acknowledged. How many cannot be seen from here.`,
+      `Acknowledged commits that are on ${awaited.join(' or ')} but not on ${target} would be lost. Their number is unknown.`,
     );
   if (outlook.majority_lost)
     lines.push(
-      `No majority: ${gone.join(', ')} would be taken out of the cluster. They must never start again with their old data while they cannot reach ${target}: a majority of them would be a cluster of its own.`,
+      `No majority: ${gone.join(', ')} would be removed from the cluster. Never start them with their old data while they cannot reach ${target}: they could form a majority and elect a second master.`,
     );
   if (outlook.loses_sync)
-    lines.push(`No standby is left: new commits would be on ${target} alone, until there is one again.`);
+    lines.push(`No standby is left: new commits would be on ${target} alone, until a standby is added.`);
   return lines.map((line) => wrapped(line, '  '));
 }
 
 const pollEveryMs = 200;
 
-export interface Word {
+export interface FailoverRequest {
   readonly target: string;
   readonly acceptLoss: boolean;
-  /** Of the row that the operator was told of, where the cluster is paused. */
+  /** The version of the cluster state that the operator saw. Null unless the cluster is paused. */
   readonly pausedVersion: number | null;
   readonly timeoutMs: number;
-  /** Of the last master. */
+  /** The epoch of the last master. */
   readonly epoch: number;
 }
 
-/** Holds the word until the node is master. Nothing is done any more once this session is gone. */
-export async function lendWord(client: pg.Client, word: Word): Promise<void> {
-  const { target, timeoutMs } = word;
-  if (word.pausedVersion !== null) await overrulePause(client, word);
+/**
+ * Holds the failover request, an advisory lock, until the target is master. The request ends with this
+ * session.
+ */
+export async function lendWord(client: pg.Client, request: FailoverRequest): Promise<void> {
+  const { target, timeoutMs } = request;
+  if (request.pausedVersion !== null) await overrulePause(client, request);
   const until = performance.now() + timeoutMs;
-  let isGiven = false;
+  let isLocked = false;
   for (let shown = ''; ; ) {
-    const look = await pollTarget(client, word, isGiven, answerBoundMs(until));
-    if (look?.master === true && look.state.startsWith('master:')) return;
-    const state = look?.state ?? 'silent';
+    const poll = await pollTarget(client, request, isLocked, answerBoundMs(until));
+    if (poll?.master === true && poll.state.startsWith('master:')) return;
+    const state = poll?.state ?? 'silent';
     if (state !== shown) say(`${target} is ${state}`);
     shown = state;
-    isGiven = look?.given === true;
-    if (look === null || performance.now() > until)
+    isLocked = poll?.given === true;
+    if (poll === null || performance.now() > until)
       throw new CommandFailure(
         exitCodes.timeout,
-        `${target} is not master after ${Math.round(timeoutMs / 1000)} s (${state}); the word is taken back`,
-        [`pgkeeper explain, and the log of the worker of ${target}, say more. Epoch before: ${word.epoch}.`],
+        `${target} is not master after ${Math.round(timeoutMs / 1000)} s (${state}); the failover request was cancelled`,
+        [
+          `Run pgkeeper explain, and see the log of the worker of ${target}. Previous epoch: ${request.epoch}.`,
+        ],
       );
     await delay(pollEveryMs);
   }
 }
 
 /**
- * Takes what pgkeeper.resume takes on a standby; that function would send us to a former master that is back as a standby. Not on a row that
- * was replayed while the operator thought: it may have ended synchronous replication, and nobody has warned of the master then.
+ * Takes the lock that pgkeeper.resume takes on a standby. That function is not used, because it would refer
+ * the operator to a former master that is now a standby. Refuses if the cluster state has changed since the
+ * operator saw it: synchronous replication may have ended, and the operator was not warned about the old
+ * master.
  */
-async function overrulePause(client: pg.Client, { target, pausedVersion, timeoutMs }: Word): Promise<void> {
+async function overrulePause(
+  client: pg.Client,
+  { target, pausedVersion, timeoutMs }: FailoverRequest,
+): Promise<void> {
   const { rows } = await queryWithDeadline(
     client,
     `select pg_try_advisory_lock_shared($1, ${resumeLockObject}) from pgkeeper.cluster_state where version <= $2`,
@@ -280,7 +299,7 @@ async function overrulePause(client: pg.Client, { target, pausedVersion, timeout
     throw new CommandFailure(
       exitCodes.refused,
       `the registry on ${target} has changed meanwhile; nothing was done`,
-      ['Run the command again: it may have more to tell.'],
+      ['Run the command again to see the current state.'],
     );
 }
 
@@ -291,17 +310,17 @@ interface TargetPoll {
 }
 
 /**
- * Null = silent. The lock is tried and never waited for, since a session of pgkeeper.failover_here may have it; and shared, so that two
- * who give the same word are both heard.
+ * Returns null on a timeout. Never waits for the lock, because a session of pgkeeper.failover_here may hold
+ * it. The lock is shared, so that two operators can make the same request.
  */
 async function pollTarget(
   client: pg.Client,
-  { target, acceptLoss }: Word,
-  isGiven: boolean,
+  { target, acceptLoss }: FailoverRequest,
+  isLocked: boolean,
   deadlineMs: number,
 ): Promise<TargetPoll | null> {
   const lock = acceptLoss ? operatorLock.acceptLoss : operatorLock.takeOver;
-  const sql = `select ${isGiven ? 'true' : `pg_try_advisory_lock_shared(${operatorLockClass}, ${lock})`} as given,
+  const sql = `select ${isLocked ? 'true' : `pg_try_advisory_lock_shared(${operatorLockClass}, ${lock})`} as given,
      not pg_is_in_recovery() and (select c.master = $1 from pgkeeper.cluster_state c) as master,
      coalesce((select s.state from pgkeeper.status s where s.name = $1), 'unknown') as state`;
   try {

@@ -1,10 +1,14 @@
 /** `pgkeeper status`: the cluster at a glance, from any node, also from an isolated standby. */
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { streamsFrom } from '../../core/detection/suspicion.js';
+import { keywordOf, maskConninfo } from '../../core/formats/conninfo.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { neededOf } from '../../core/lease/lease.js';
 import { pauseOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
+import type { KnownNode } from '../../process/known-nodes.js';
+import { parseDuration } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
 import {
   answered,
@@ -16,19 +20,22 @@ import {
 } from '../cluster/cluster-poll.js';
 import type { ClusterStatus, NodeStatus } from '../cluster/cluster-status.js';
 import { diskTroubleOf } from '../cluster/disk-findings.js';
+import { forecastOf } from '../cluster/forecast.js';
 import { quorumOf } from '../cluster/quorum.js';
-import { pollFromAnywhere, sayNotes } from '../cluster/server-down.js';
+import { pollFromAnywhere, pollWithFallback, sayNotes } from '../cluster/server-down.js';
 import type { Answered } from '../cluster/server-poll.js';
-import { ageOf, warningsOf } from '../cluster/status-warnings.js';
-import { syncSetOf, syncText } from '../cluster/sync-set.js';
+import { pipeLines, terminalLines } from '../cluster/status-table.js';
+import { warningsOf } from '../cluster/status-warnings.js';
+import { syncSetOf } from '../cluster/sync-set.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { failureText } from '../connection/failure-text.js';
-import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { formatBytes, print, printJson, say, tableLines } from '../terminal/output.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { print, printJson, say, wrapped } from '../terminal/output.js';
 
 export interface StatusOptions extends ConnectionOptions {
   readonly json?: boolean;
-  readonly watch?: boolean;
+  /** The refresh interval, or true for the default. */
+  readonly watch?: true | string;
 }
 
 export function statusOf(cluster: ClusterPoll): ClusterStatus {
@@ -38,15 +45,18 @@ export function statusOf(cluster: ClusterPoll): ClusterStatus {
   const quorum = quorumOf(cluster, registry.master);
   const heldVotes = heldByMaster(cluster);
   const held = registry.voters.filter(({ name }) => heldVotes.has(name)).length;
+  const forecast = forecastOf(cluster);
   return {
     epoch: registry.epoch,
     master: registry.master,
+    asked: cluster.asked ?? null,
+    would_promote: forecast.would_promote,
     sync: syncOf(registry),
     sync_set: syncSetOf(registry),
     pause: pauseOf(registry),
     quorum: { voters: registry.voters.length, needed: neededOf(registry, quorum), held },
     nodes,
-    warnings: warningsOf(cluster, nodes),
+    warnings: warningsOf(cluster, nodes, forecast),
   };
 }
 
@@ -60,25 +70,38 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
   const isMaster = observation === null ? cluster.registry.master === voter.name : !observation.inRecovery;
   return {
     name: voter.name,
+    address: addressOf(voter.conninfo),
     role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
     state: isWitness && look !== null ? 'witness' : (state ?? 'unreachable'),
     reachable: look !== null,
     is_nextmaster: registered?.is_nextmaster ?? false,
     is_sync: syncSetOf(cluster.registry).members.includes(voter.name),
+    sync_state:
+      master?.observation.inRecovery === false ? (master.syncStates?.get(voter.name) ?? null) : null,
     timeline: isWitness ? null : (observation?.timeline ?? null),
     lsn: observation === null || isWitness ? null : formatLsn(observation.replayed),
     lag_bytes: isWitness ? null : lagOf(node, master),
     since: registered?.state === state ? (registered?.since ?? null) : null,
     lease: look?.voteHolder ?? null,
-    heard_of_master: isWitness || look === null ? null : heardOfMaster(cluster.registry, look),
+    heard_of_master: isWitness || look === null ? null : lastContact(cluster.registry, look),
     worker: !isWitness && state !== null,
     disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
     error: node.look.kind === 'silent' ? failureText(node.look.failure) : null,
   };
 }
 
-/** The newer of its last transaction and, where the master itself sends to it, the last message: others send on what they have. */
-function heardOfMaster(registry: Registry, { observation, replayedAgeMs }: Answered): string | null {
+function addressOf(conninfo: string): string | null {
+  const host = keywordOf(conninfo, 'host') || keywordOf(conninfo, 'hostaddr');
+  const port = keywordOf(conninfo, 'port');
+  if (!host || !port) return host || null;
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/**
+ * The time of the last replayed transaction or of the master's last message, whichever is later. Messages
+ * from another standby do not count.
+ */
+function lastContact(registry: Registry, { observation, replayedAgeMs }: Answered): string | null {
   const master = registry.nodes.find((node) => node.name === registry.master);
   const direct = master !== undefined && streamsFrom(observation, master);
   const messageAgeMs = direct ? (observation.walReceiver?.lastMessageAgeMs ?? null) : null;
@@ -86,14 +109,14 @@ function heardOfMaster(registry: Registry, { observation, replayedAgeMs }: Answe
   return ages.length === 0 ? null : new Date(Date.now() - Math.min(...ages)).toISOString();
 }
 
-/** Of a server out of reach, its worker's word counts elsewhere only where it speaks of being out of work. */
+/** For an unreachable server, ignores a worker state that implies a running server (standby:*, master:*). */
 function shownState(cluster: ClusterPoll, node: NodePoll): string | null {
   const state = workerStateOf(cluster, node.voter.name);
   if (node.look.kind === 'answered' || state === null || !/^(standby|master):/.test(state)) return state;
   return null;
 }
 
-/** Bytes between the master's flushed position and what the node has replayed; both were read at nearly one time. */
+/** The bytes between the master's flushed LSN and the node's replayed LSN, read at almost the same time. */
 function lagOf(node: NodePoll, master: Answered | null): number | null {
   const own = answered(node)?.observation;
   if (own !== undefined && !own.inRecovery) return 0;
@@ -106,54 +129,20 @@ function lagOf(node: NodePoll, master: Answered | null): number | null {
   return behind > 0n ? Number(behind) : 0;
 }
 
-function stateText({ state, disk, reachable, worker, role }: NodeStatus): string {
-  if (disk !== null) return `${state} (disk ${disk})`;
-  return reachable && !worker && role !== 'witness' ? `${state} (no worker)` : state;
+/** `width` is that of the terminal. Without one, returns the table that scripts parse. */
+export function statusLines(status: ClusterStatus, width: number | null = null): readonly string[] {
+  return width === null ? pipeLines(status) : terminalLines(status, width);
 }
 
-export function statusLines(status: ClusterStatus): readonly string[] {
-  const { quorum } = status;
-  const master = status.nodes.find(({ name }) => name === status.master);
-  // One without a worker takes writes until its guard ends it.
-  const isUnattended = master?.role === 'master' && !master.worker;
-  const leads = master?.reachable === true && (master.state.startsWith('master:') || isUnattended);
-  const who = leads
-    ? `master ${status.master}${isUnattended ? ' (no worker)' : ''}`
-    : `no master to be seen (last: ${status.master ?? 'none'})`;
-  const head = `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed`;
-  const rows = status.nodes.map((node) => [
-    node.name,
-    node.role,
-    stateText(node),
-    node.reachable,
-    node.is_nextmaster ? 'next' : null,
-    node.is_sync ? 'sync' : null,
-    node.timeline,
-    node.lsn,
-    formatBytes(node.lag_bytes),
-    node.lease,
-    node.since === null ? null : ageOf(node.since),
-  ]);
-  const headings = [
-    'NODE',
-    'ROLE',
-    'STATE',
-    'REACHABLE',
-    'NEXT',
-    'SYNC',
-    'TIMELINE',
-    'LSN',
-    'LAG',
-    'VOTE HELD BY',
-    'SINCE',
-  ];
-  return [head, '', ...tableLines(headings, rows), ...status.warnings.map((text) => `! ${text}`)];
+function terminalWidth(): number | null {
+  return process.stdout.isTTY ? process.stdout.columns || 80 : null;
 }
 
 export async function runStatus(options: StatusOptions): Promise<ExitCode> {
   const conninfo = conninfoOf(options);
-  if (options.watch === true) return watch(conninfo, options.json === true);
-  const { status, notes } = await read(conninfo);
+  if (options.watch !== undefined) return watch(conninfo, intervalOf(options.watch), options.json === true);
+  const { cluster, notes } = await pollFromAnywhere(conninfo);
+  const status = cluster === null ? null : statusOf(cluster);
   sayNotes(notes);
   if (status === null) {
     if (options.json === true) printJson(emptyStatus);
@@ -161,13 +150,15 @@ export async function runStatus(options: StatusOptions): Promise<ExitCode> {
     return exitCodes.done;
   }
   if (options.json === true) printJson(status);
-  else print(statusLines(status).join('\n'));
+  else print(statusLines(status, terminalWidth()).join('\n'));
   return notes.length === 0 ? exitCodes.done : exitCodes.cannotConnect;
 }
 
 const emptyStatus: ClusterStatus = {
   epoch: 0,
   master: null,
+  asked: null,
+  would_promote: null,
   sync: 'off',
   sync_set: { needed: 0, wished: 0, members: [] },
   pause: null,
@@ -176,51 +167,53 @@ const emptyStatus: ClusterStatus = {
   warnings: [],
 };
 
-interface Reading {
-  readonly status: ClusterStatus | null;
-  readonly notes: readonly string[];
+const defaultIntervalMs = 1000;
+const shortestIntervalMs = 100;
+
+function intervalOf(given: true | string): number {
+  if (given === true) return defaultIntervalMs;
+  const interval = parseDuration(given);
+  if (interval.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--watch: ${interval.message}`);
+  if (interval.ms < shortestIntervalMs)
+    throw new CommandFailure(
+      exitCodes.usage,
+      `--watch: the interval must be at least ${shortestIntervalMs}ms`,
+    );
+  return interval.ms;
 }
 
-async function read(conninfo: string): Promise<Reading> {
-  const { cluster, notes } = await pollFromAnywhere(conninfo);
-  return { status: cluster === null ? null : statusOf(cluster), notes };
-}
-
-const watchIntervalMs = 1000;
-
-/** Until interrupted. A server that does not answer is shown and asked again. */
-async function watch(conninfo: string, json: boolean): Promise<ExitCode> {
-  let stopped = false;
-  let wake: () => void = () => undefined;
-  process.once('SIGINT', () => {
-    stopped = true;
-    wake();
-  });
-  while (!stopped) {
-    const text = await screen(conninfo, json);
-    // On a terminal each picture replaces the last one.
-    if (process.stdout.isTTY && !json) process.stdout.write(`\u001b[2J\u001b[H${text}\n`);
-    else print(text);
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, watchIntervalMs);
-      wake = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-      if (stopped) wake();
-    });
+/** Refreshes until interrupted. Every refresh tries the requested server first, then the other nodes. */
+async function watch(conninfo: string, intervalMs: number, json: boolean): Promise<ExitCode> {
+  const interrupt = new AbortController();
+  process.once('SIGINT', () => interrupt.abort());
+  let others: readonly KnownNode[] = [];
+  while (!interrupt.signal.aborted) {
+    try {
+      const { cluster, notes } = await pollWithFallback(conninfo, others);
+      if (cluster !== null && notes.length === 0) others = otherNodes(cluster);
+      const status = cluster === null ? null : statusOf(cluster);
+      if (json) print(JSON.stringify(status ?? emptyStatus));
+      else showScreen(status === null ? [...notes, 'no node is registered'] : notes, status);
+    } catch (error) {
+      if (json) throw error;
+      showScreen([messageOf(error)], null);
+    }
+    await delay(intervalMs, undefined, { signal: interrupt.signal }).catch(() => undefined);
   }
   return exitCodes.done;
 }
 
-async function screen(conninfo: string, json: boolean): Promise<string> {
-  try {
-    const { status, notes } = await read(conninfo);
-    if (json) return JSON.stringify(status ?? emptyStatus);
-    const lines = status === null ? ['no node is registered'] : statusLines(status);
-    return [new Date().toISOString(), ...notes, ...lines, ''].join('\n');
-  } catch (error) {
-    if (json) throw error;
-    return `${new Date().toISOString()}\n${messageOf(error)}\n`;
-  }
+function otherNodes({ registry, asked }: ClusterPoll): readonly KnownNode[] {
+  return registry.nodes.filter(({ kind, name }) => kind === 'node' && name !== asked);
+}
+
+/** On a terminal, each refresh replaces the previous one. */
+function showScreen(notes: readonly string[], status: ClusterStatus | null): void {
+  const width = terminalWidth();
+  const shownNotes = notes
+    .map(maskConninfo)
+    .map((note) => (width === null ? note : wrapped(note, '  ', width)));
+  const table = status === null ? [] : statusLines(status, width);
+  if (width !== null) process.stdout.write('\u001b[2J\u001b[H');
+  print([new Date().toISOString(), ...shownNotes, ...table, ''].join('\n'));
 }

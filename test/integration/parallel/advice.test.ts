@@ -50,7 +50,7 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
       const text = `${out}${err}`.replace(/\s+/g, ' ');
       assert.match(text, cause);
       assert.ok(text.includes(statement), text);
-      assert.doesNotMatch(text, /pg_hba|would be taken out|n\d would be promoted|is the one to be promoted/);
+      assert.doesNotMatch(text, /pg_hba|would be removed|n\d would be promoted|is next to be promoted/);
     }
   }
 
@@ -199,11 +199,11 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
       promoted.worker.start();
       const failover = (option: string) =>
         pgkeeper(['failover', promoted.name, option, '-d', whole.server.conninfo()]);
-      const told = await until('its worker runs', async () => {
+      const warning = await until('its worker runs', async () => {
         const { code, err } = await failover('--dry-run');
         return code === 0 && err;
       });
-      assert.match(told.replace(/\s+/g, ' '), lacks);
+      assert.match(warning.replace(/\s+/g, ' '), lacks);
       failed(await failover('--yes'), 4, /could lose acknowledged commits/);
       whole.worker.start();
       master.worker.start();

@@ -1,11 +1,11 @@
-/** The commands against a real cluster of three servers with their workers, and against servers that are none of it. */
+/** The commands, run against a real cluster of three servers with their workers. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { keeperRole, TestCluster } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { formatDuration } from '../../../src/text/duration.js';
-import { pgkeeper, program, start } from '../../support/command-line.js';
+import { pgkeeper, program, start, startOnTerminal } from '../../support/command-line.js';
 import { installation, keepaliveMs } from '../../support/failover-cluster.js';
 import { failed, parsed } from '../../support/outcomes.js';
 import { preparedServers } from '../../support/prepared-servers.js';
@@ -41,7 +41,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
 
   before(async () => {
     await cluster.create();
-    // A server younger than lease_ttl gives its vote to nobody.
+    // A server grants no vote until it has run for lease_ttl.
     await until('all votes are held', async () => {
       const outcome = await pgkeeper(['status', '--json', ...at('n1')]);
       return parsed<StatusJson>(outcome).quorum.held === 3;
@@ -71,7 +71,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     }
   });
 
-  test('status on a terminal line by line names every node', async () => {
+  test('status in a pipe lists every node', async () => {
     const { out, code } = await pgkeeper([
       'status',
       '-h',
@@ -88,14 +88,25 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     for (const name of ['n1', 'n2', 'n3']) assert.match(out, new RegExp(`^${name} `, 'm'));
   });
 
-  test('a database without the registry is told from the one that has it', async () => {
+  test('status on a terminal fits 80 columns and shows addresses and the node that was asked', async () => {
+    const status = startOnTerminal(['status', ...at('n2')]);
+    assert.equal(await status.ended, 0, status.out());
+    for (const line of status.out().split('\r\n')) assert.ok(line.length <= 80, line);
+    assert.match(
+      status.out(),
+      new RegExp(`^n2\\* +\\S+:${server('n2').port} +standby:connected +sync `, 'm'),
+    );
+    assert.match(status.out(), /^n3 .* potential /m);
+  });
+
+  test('a command in the wrong database names the database of the registry', async () => {
     const elsewhere = server('n2').conninfo(keeperRole).replace('dbname=postgres', 'dbname=template1');
     for (const command of ['status', 'explain', 'check'])
       failed(await pgkeeper([command, '-d', elsewhere]), 1, /in database "template1"[\s\S]*-d postgres/);
   });
 
   test('check finds nothing wrong with a healthy cluster and shows each setting with its source', async () => {
-    // On a busy machine a server may not answer in time, or a worker not have had its turn.
+    // On a busy machine a server or a worker may answer late.
     const report = await until('check finds nothing', async () => {
       const found = parsed<{
         ok: boolean;
@@ -114,7 +125,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     assert.match(keepalive?.source ?? '', /testbed\.conf line \d+$/);
   });
 
-  test('check names what a change broke, with the statement that mends it, and exits 1', async () => {
+  test('check reports a bad setting with its fix, and exits 1', async () => {
     await server('n1').changeSettings({ synchronous_commit: 'local' });
     const outcome = await pgkeeper(['check', ...at('n1')]);
     await server('n1').changeSettings({ synchronous_commit: 'on' });
@@ -125,7 +136,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     );
   });
 
-  test('check and status tell that a worker is gone', async () => {
+  test('check and explain report a missing worker', async () => {
     await cluster.node('n3').worker.kill();
     try {
       const outcome = await until('the session of the worker is gone', async () => {
@@ -144,8 +155,8 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     await cluster.untilSettled('n1');
   });
 
-  test('explain says who would be promoted and why, from a standby too', async () => {
-    // What the worker that came back has written arrives at one standby before the other.
+  test('explain shows which node would be promoted and why, also on a standby', async () => {
+    // The writes of the restarted worker reach one standby before the other.
     const { out, code } = await until('both standbys have the same data', async () => {
       const outcome = await pgkeeper(['explain', ...at('n3')]);
       return /both\s+have\s+the\s+same\s+data/.test(outcome.out) ? outcome : null;
@@ -153,9 +164,9 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     assert.equal(code, 0);
     assert.match(
       out.replace(/\s+/g, ' '),
-      /Master of epoch 1 is n1\. If it failed now, n2 would be promoted/,
+      /The master is n1 \(epoch 1\)\. If it failed now, n2 would be promoted/,
     );
-    assert.match(out, /Votes: 2 of 3 would be there, 2 are needed/);
+    assert.match(out, /Votes: 2 of 3 needed, 2 available/);
     assert.ok(out.includes(`T = ${formatDuration(3 * keepaliveMs)}`), out);
     assert.doesNotMatch(out, /[Bb]locked|is off\b/);
   });
@@ -182,10 +193,10 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     assert.equal(removed.code, 0, removed.err);
     assert.match(removed.err, /n3 is removed .* any more\nwarning: two nodes .* add-witness/);
     assert.deepEqual(parsed<StatusJson>(await pgkeeper(['status', '--json', ...at('n2')])).quorum.voters, 2);
-    for (const look of ['status', 'explain'])
+    for (const command of ['status', 'explain'])
       assert.match(
-        (await pgkeeper([look, ...at('n3')])).out.replace(/\s+/g, ' '),
-        /n3, the server asked, is no node any more: it was removed at \d{4}-/,
+        (await pgkeeper([command, ...at('n3')])).out.replace(/\s+/g, ' '),
+        /the connected server, n3, is not a node of this cluster \(removed at \d{4}-/,
       );
     const added = await pgkeeper([
       'add-node',
@@ -205,12 +216,12 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     await cluster.untilSettled('n1');
   });
 
-  test('events shows the newest, oldest first, and of one node if asked', async () => {
+  test('events shows the newest events in order of time, and filters by node and time', async () => {
     const events = parsed<{ readonly at: string }[]>(
       await pgkeeper(['events', '--json', '--limit', '5', ...at('n2')]),
     );
     assert.equal(events.length, 5);
-    // By when it was: a worker may tell of something a moment later than another one of what came after.
+    // Sorted by time, because workers may store their events out of order.
     const times = events.map((event) => Date.parse(event.at));
     assert.deepEqual(
       times,
@@ -220,9 +231,15 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       await pgkeeper(['events', '--json', '--node', 'n2', ...at('n2')]),
     );
     assert.ok(ofOne.length > 0 && ofOne.every((event) => event.node === 'n2'));
+    assert.match((await pgkeeper(['events', '-n', '2', ...at('n2')])).err, /only the newest 2 events/);
+    const since = events.at(-1)?.at ?? '';
+    const recent = await pgkeeper(['events', '--json', '--since', since, ...at('n2')]);
+    const recentTimes = parsed<{ at: string }[]>(recent).map((event) => event.at);
+    assert.ok(recentTimes.length > 0 && recentTimes.every((time) => time >= since), recent.out);
+    assert.equal(recent.err, '');
   });
 
-  test('what cannot be registered is refused with a reason, and nothing is stored', async () => {
+  test('an invalid registration is refused with a reason, and nothing is stored', async () => {
     const add = (name: string, conninfo: string, on = 'n1') =>
       pgkeeper(['add-node', name, conninfo, ...at(on)]);
     const n3 = server('n3').conninfo(keeperRole);
@@ -250,10 +267,10 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     );
   });
 
-  test('every command refuses alike what is alike', async () => {
+  test('all commands refuse the same mistake in the same way', async () => {
     const unknown = /no node is registered as "?nobody/;
     const onMaster = /is the master( |$)|is master |is the master already/m;
-    const cases: readonly (readonly [line: string, on: string, code: number, said: RegExp])[] = [
+    const cases: readonly (readonly [line: string, on: string, code: number, message: RegExp])[] = [
       ['del-node nobody', 'n1', 2, unknown],
       ['switchover nobody', 'n1', 2, unknown],
       ['switchover nobody --dry-run', 'n1', 2, unknown],
@@ -275,9 +292,9 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       ),
       [`worker -D ${server('n2').dataDirectory}`, 'n2', 4, /another worker runs for/],
     ];
-    for (const [line, on, code, said] of cases) {
+    for (const [line, on, code, message] of cases) {
       const outcome = await pgkeeper([...line.split(' '), ...at(on)]);
-      failed(outcome, code, said);
+      failed(outcome, code, message);
       assert.doesNotMatch(outcome.err, /SELECT pgkeeper|pgkeeper\.\w+\(/, line);
     }
   });
@@ -290,7 +307,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     );
   });
 
-  test('a worker takes up changed settings on SIGHUP, and keeps the old ones if the new are wrong', async () => {
+  test('a worker reloads its settings on SIGHUP, and keeps the old ones if the new ones are invalid', async () => {
     const { worker } = cluster.node('n3');
     const log = () => readFileSync(worker.logPath, 'utf8');
     await server('n3').changeSettings({ 'pg_keeper.priority': '50' });
@@ -307,7 +324,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     await until('the old priority is back', () => /"priority":100[^\n]*"settings changed"/.test(log()));
   });
 
-  test('a worker ends with 0 on SIGTERM and may be started before its server', async () => {
+  test('a worker exits with 0 on SIGTERM and may be started before its server', async () => {
     const { worker } = cluster.node('n3');
     assert.equal(await worker.stop(), 0);
     await server('n3').stop();
@@ -319,7 +336,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     await cluster.untilSettled('n1');
   });
 
-  test('what a worker has from its environment counts for everybody', async () => {
+  test("other nodes see a priority from a worker's environment", async () => {
     const { worker } = cluster.node('n3');
     await worker.stop();
     worker.start([], { PGKEEPER_PRIORITY: '0' });
@@ -329,9 +346,14 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     });
   });
 
-  test('status works on a standby that is all alone', async () => {
+  test('status works on an isolated standby, and --watch switches to its view', async () => {
+    const watching = start(['status', '--watch', '200ms', ...at('n1')]);
+    await until('the first table is shown', () => watching.out().includes('NODE'));
     for (const name of ['n1', 'n2']) await cluster.node(name).worker.kill();
     for (const name of ['n1', 'n2']) await server(name).stop('immediate');
+    await until('n3 is asked instead', () => /the view of n3 .*\nno master to be seen/.test(watching.out()));
+    watching.child.kill('SIGINT');
+    assert.equal(await watching.ended, 0);
     const status = parsed<StatusJson>(await pgkeeper(['status', '--json', ...at('n3')]));
     assert.deepEqual(
       status.nodes.map((node) => [node.name, node.role, node.reachable]),
@@ -342,7 +364,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       ],
     );
     const { out } = await pgkeeper(['explain', ...at('n3')]);
-    assert.match(out, /nobody would be promoted/);
+    assert.match(out, /No\s+node\s+can\s+be\s+promoted/);
     assert.match(out, /no majority: 1 of 3/);
     assert.equal((await pgkeeper(['check', ...at('n3')])).code, 1);
   });

@@ -1,4 +1,4 @@
-/** The demo as a program: what it says, and that it leaves nothing behind, however it ends. */
+/** The demo's output, and that it leaves nothing behind, however it ends. */
 import assert from 'node:assert/strict';
 import { exec } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -14,7 +14,9 @@ import { assertSafe } from '../../support/safety.js';
 
 const bin = ['--bin', installation.binDirectory];
 
-/** Shared memory that the servers in that folder have now: other servers come and go on this machine meanwhile. */
+/**
+ * The shared memory of the servers in `folder`. Other servers may start and stop on this machine meanwhile.
+ */
 function memoryOf(folder: string): readonly string[] {
   if (!existsSync(folder)) return [];
   return readdirSync(folder).flatMap((node) => {
@@ -31,7 +33,7 @@ function exists(memory: string): boolean {
   return rows.some((row) => `segment ${row.trim().split(/\s+/)[1]}` === memory);
 }
 
-/** Collects what the demo's servers ever had, until it ends. */
+/** Collects all shared memory of the demo's servers until the demo ends. */
 async function watchMemory(demo: Running): Promise<ReadonlySet<string>> {
   const seen = new Set<string>();
   let runs = true;
@@ -73,11 +75,11 @@ test('the demo', { concurrency: false }, async (suite) => {
   });
 
   await suite.test(
-    'with --keep the cluster goes on, and the commands it tells of work from anywhere',
+    'with --keep the cluster keeps running, and the printed commands work from any directory',
     async () => {
       const demo = start(['demo', '--keep', ...bin]);
       const line = await until(
-        'it tells how to look',
+        'the demo prints the explain command',
         () => /^ +(.* explain -d .*)$/m.exec(demo.out())?.[1],
         60_000,
       );
@@ -89,7 +91,7 @@ test('the demo', { concurrency: false }, async (suite) => {
     },
   );
 
-  await suite.test('interrupted while it runs it does the same', async () => {
+  await suite.test('cleans up when it is interrupted', async () => {
     const demo = start(['demo', ...bin]);
     const watch = watchMemory(demo);
     await until('a client writes', () => /a client begins to write/.test(demo.out()));

@@ -1,4 +1,7 @@
-/** Two of three are gone for good: nothing happens by itself, and one command of an operator makes the last one master. New servers make it three again. */
+/**
+ * Two of three nodes are permanently lost. The last one is promoted only by `pgkeeper failover`, and new
+ * servers then restore a cluster of three.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -22,18 +25,18 @@ describe('failover by hand', { concurrency: false }, () => {
   const step = stepsOn(() => three);
   const onLast = () => ['-d', three.node('n3').server.conninfo()];
 
-  step('it is refused while the master lives, and says what to do instead', async () => {
+  step('failover is refused while the master runs, and suggests switchover', async () => {
     await three.untilAllVote('n1');
     const refused = await pgkeeper(['failover', 'n3', '--yes', '--accept-data-loss', ...onLast()]);
     assert.equal(refused.code, 4, refused.err);
-    assert.match(refused.err, /n1 is master .* and answers/);
+    assert.match(refused.err, /n1 is master .* and is reachable/);
     assert.match(refused.err, /switchover n3/);
     const unknown = await pgkeeper(['failover', 'n9', '--yes', ...onLast()]);
     assert.equal(unknown.code, 2);
     assert.match(unknown.err, /there are n1, n2, n3/);
   });
 
-  step('the last of three is not promoted by itself, and not without the word for the loss', async () => {
+  step('the last of three is promoted neither automatically nor without --accept-data-loss', async () => {
     for (const name of ['n1', 'n2']) {
       const { worker, server } = three.node(name);
       worker.killNow();
@@ -45,9 +48,9 @@ describe('failover by hand', { concurrency: false }, () => {
       .node('n3')
       .server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
     assert.equal(row?.standby, true);
-    const told = await pgkeeper(['failover', 'n3', '--dry-run', '--json', ...onLast()]);
-    assert.equal(told.code, 0, told.err);
-    const outlook = JSON.parse(told.out);
+    const dryRun = await pgkeeper(['failover', 'n3', '--dry-run', '--json', ...onLast()]);
+    assert.equal(dryRun.code, 0, dryRun.err);
+    const outlook = JSON.parse(dryRun.out);
     assert.deepEqual(outlook.gone, ['n1', 'n2']);
     assert.equal(outlook.majority_lost, true);
     assert.equal(outlook.needs_acceptance, true);
@@ -63,7 +66,7 @@ describe('failover by hand', { concurrency: false }, () => {
     assert.match(unconfirmed.err, /no terminal to confirm on/);
   });
 
-  step('a confirmation is for the cluster that the operator was told of', async () => {
+  step('a confirmation is void if the cluster has changed since the prompt', async () => {
     const asking = startOnTerminal(['failover', 'n3', '--accept-data-loss', ...onLast()]);
     await until('it asks', () => asking.out().includes('Type n3'));
     const { server } = three.node('n2');
@@ -74,7 +77,7 @@ describe('failover by hand', { concurrency: false }, () => {
     server.kill();
   });
 
-  step('with the word it is master of a cluster without the lost ones, and takes writes', async () => {
+  step('with --accept-data-loss the last node becomes master, and the lost nodes are removed', async () => {
     const before = await registryOf(three.node('n3'));
     const done = await pgkeeper([
       'failover',
@@ -105,7 +108,7 @@ describe('failover by hand', { concurrency: false }, () => {
     assert.match(event?.sentence ?? '', /without n1, n2/);
   });
 
-  step('a lost one that comes back and reaches it takes no writes', async () => {
+  step('a removed node that returns and reaches the master accepts no writes', async () => {
     const old = three.node('n1');
     const pinned = three.pin(old);
     const wall = Date.now();
@@ -121,7 +124,7 @@ describe('failover by hand', { concurrency: false }, () => {
     assert.equal((await registryOf(three.node('n3'))).master, 'n3');
   });
 
-  step('new servers are cloned from it, registered and vote: it is a cluster of three again', async () => {
+  step('two new clones are registered and vote', async () => {
     const { server } = three.node('n3');
     for (const name of ['n4', 'n5']) {
       const { server: own, worker } = await three.addServer(name);
@@ -141,7 +144,7 @@ describe('failover by hand', { concurrency: false }, () => {
     assert.equal(checked.code, 0, checked.out);
   });
 
-  step('and the loss of its master is no matter of hands any more', async () => {
+  step('failover is automatic again', async () => {
     const old = three.node('n3');
     const since = performance.now();
     const next = await three.crash(old);

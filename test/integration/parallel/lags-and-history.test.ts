@@ -1,4 +1,4 @@
-/** What the views and `status` tell of replication and of a standby that is alone; how old events go. Real servers with workers. */
+/** Replication lag and an isolated standby in the views and in `status`, and the deletion of old events. */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -24,7 +24,7 @@ async function lagsOn(node: TestNode): Promise<ReadonlyMap<string, Lags>> {
   const rows = await node.server.query<Lags & Record<string, unknown>>(
     `select name, state, replication_lag, apply_lag, extract(epoch from time_lag)::float8 as seconds from pgkeeper.repl_status`,
     [],
-    // As the workers' role: what grants.sql gives is enough.
+    // Run as the workers' role, to prove that grants.sql is enough.
     keeperRole,
   );
   return new Map(rows.map((row) => [row.name, row]));
@@ -80,33 +80,30 @@ describe('lags and history', { concurrency: false }, () => {
     assert.deepEqual([...own.values()], [seen.get('n2')], 'a standby shows its own row only');
   });
 
-  step(
-    'a standby that replays nothing is behind in apply_lag and, as it says itself, in time_lag',
-    async () => {
-      const [master, standby] = [two.node('n1'), two.node('n2')];
-      await standby.server.query('select pg_wal_replay_pause()');
-      await master.server.query('create table filling as select n from generate_series(1, 5000) n');
-      const behind = await until('it is behind', async () => {
-        const row = (await lagsOn(master)).get('n2');
-        return Number(row?.apply_lag) > 100_000 && row?.replication_lag === '0' ? row : null;
-      });
-      assert.equal(behind.state, 'streaming');
-      await until('its own row says how long', async () => {
-        const row = (await lagsOn(standby)).get('n2');
-        return Number(row?.apply_lag) > 100_000 && Number(row?.seconds) > 2;
-      });
-      await standby.server.query('select pg_wal_replay_resume()');
-      await until('it has caught up', async () => {
-        const rows = [(await lagsOn(master)).get('n2'), (await lagsOn(standby)).get('n2')];
-        return rows.every((row) => row?.apply_lag === '0' && row.seconds === 0);
-      });
-    },
-  );
+  step('a standby with paused replay shows apply_lag, and time_lag in its own row', async () => {
+    const [master, standby] = [two.node('n1'), two.node('n2')];
+    await standby.server.query('select pg_wal_replay_pause()');
+    await master.server.query('create table filling as select n from generate_series(1, 5000) n');
+    const behind = await until('it is behind', async () => {
+      const row = (await lagsOn(master)).get('n2');
+      return Number(row?.apply_lag) > 100_000 && row?.replication_lag === '0' ? row : null;
+    });
+    assert.equal(behind.state, 'streaming');
+    await until('its own row shows the time lag', async () => {
+      const row = (await lagsOn(standby)).get('n2');
+      return Number(row?.apply_lag) > 100_000 && Number(row?.seconds) > 2;
+    });
+    await standby.server.query('select pg_wal_replay_resume()');
+    await until('it has caught up', async () => {
+      const rows = [(await lagsOn(master)).get('n2'), (await lagsOn(standby)).get('n2')];
+      return rows.every((row) => row?.apply_lag === '0' && row.seconds === 0);
+    });
+  });
 
-  step('events that are older than event_retention go, a batch at a time, on the master only', async () => {
+  step('events older than event_retention are deleted in batches, on the master only', async () => {
     const [master, standby] = [two.node('n1'), two.node('n2')];
     await master.worker.stop();
-    // Times around 30 days, out of order, and one row in front that is young.
+    // Events of 29 and 31 days, interleaved, after the recent events of the cluster.
     await master.server.query(`insert into pgkeeper.events (at, epoch, node, code, sentence)
       select now() - (case when n % 2 = 0 then 31 else 29 end) * interval '1 day', 1, 'n1', 'made-up', 'old' from generate_series(1, 1600) n`);
     assert.equal(await oldEvents(30), 800);
@@ -138,7 +135,7 @@ describe('lags and history', { concurrency: false }, () => {
     assert.equal(young?.count, 800);
   });
 
-  step('the session of the upkeep is kept, and opened anew where the server has ended it', async () => {
+  step('the upkeep session is reused, and reopened after the server terminates it', async () => {
     const { server } = two.node('n1');
     const session = new KeptSession('upkeep');
     const pid = (conninfo = server.conninfo(keeperRole)) =>
@@ -166,19 +163,19 @@ describe('lags and history', { concurrency: false }, () => {
     });
   });
 
-  step('a standby whose master is gone tells what it knows, and since when', async () => {
+  step('a standby without a master shows its last known state and last contact', async () => {
     const [master, standby] = [two.node('n1'), two.node('n2')];
     await two.untilAllVote('n1');
     master.worker.killNow();
     master.server.kill();
     await master.worker.kill();
-    // Its time may come just when that server is started again.
+    // The guard could otherwise fire just when the server is restarted.
     killGuards(master);
     await delay(2500);
     const on = ['-d', standby.server.conninfo()];
     const status = await pgkeeper(['status', ...on]);
     assert.equal(status.code, 0, status.err);
-    const [, seconds] = /^! the newest that n2 has of its master n1 is (\d+) s old$/m.exec(status.out) ?? [];
+    const [, seconds] = /^! n2 last had contact with master n1 (\d+) s ago$/m.exec(status.out) ?? [];
     assert.ok(Number(seconds) >= 2, status.out);
     const json = JSON.parse((await pgkeeper(['status', '--json', ...on])).out) as ClusterStatus;
     assert.equal(json.master, 'n1');
@@ -188,7 +185,7 @@ describe('lags and history', { concurrency: false }, () => {
     assert.ok(Date.parse(rows.get('n2')?.heard_of_master ?? '') < Date.now() - 2000);
     const own = (await lagsOn(standby)).get('n2');
     assert.equal(own?.state, 'disconnected');
-    assert.equal(own?.replication_lag, null, 'nobody tells it what there is');
+    assert.equal(own?.replication_lag, null, 'the LSN of the master is unknown');
     assert.ok(Number(own?.seconds) > 2);
     const [shown] = await standby.server.query<{ state: string; role: string }>(
       `select state, role from pgkeeper.status where name = 'n1'`,
@@ -198,11 +195,11 @@ describe('lags and history', { concurrency: false }, () => {
     assert.equal(events.code, 0, events.err);
     await master.server.start();
     master.worker.start();
-    // A server that takes writes is no master yet: its worker has to claim that first.
+    // A writable server is not the master until its worker has been re-elected.
     await two.untilAllVote('n1');
   });
 
-  step('of a node that does not stream the master knows no lags', async () => {
+  step('the master shows no lag for a node that does not stream', async () => {
     const master = await two.master();
     await master.server.query(
       `${byHand} insert into pgkeeper.node_info (name, conninfo) values ('n9', 'host=127.0.0.1 port=1')`,

@@ -12,7 +12,7 @@ import { losePower } from '../../support/guards.js';
 import { everything } from '../../support/part.js';
 import { startKilled } from '../../support/start-killed.js';
 
-describe('what operators do behind the back of pgkeeper', { concurrency: false }, () => {
+describe('changes made without pgkeeper', { concurrency: false }, () => {
   let three: FailoverCluster;
 
   before(async () => {
@@ -43,7 +43,9 @@ describe('what operators do behind the back of pgkeeper', { concurrency: false }
     await until('more rows are acknowledged', () => three.writer.acknowledged.length >= count);
   }
 
-  /** Backs the master up, writes on, and calls `lose`. Then puts the backup in the place of its data. */
+  /**
+   * Backs up the master, writes more rows and calls `lose`. Then replaces the data directory with the backup.
+   */
   async function restore(old: TestNode, lose: () => Promise<void>): Promise<void> {
     const { dataDirectory, folder } = old.server;
     const backup = join(folder, 'backup');
@@ -88,7 +90,7 @@ describe('what operators do behind the back of pgkeeper', { concurrency: false }
     await assertCopied(old, await three.untilTakenOver(old, since), wall);
   });
 
-  step('a master that is restored after a failover is copied afresh', async () => {
+  step('a master that is restored after a failover gets a fresh copy', async () => {
     const [old] = await settled();
     const [since, wall] = [performance.now(), Date.now()];
     await restore(old, () => losePower(old));
@@ -143,6 +145,12 @@ describe('what operators do behind the back of pgkeeper', { concurrency: false }
           return row?.paused;
         });
       await three.untilWriting();
+      for (const command of ['explain', 'status']) {
+        const text = (await pgkeeper([command, '-d', old.server.conninfo()])).out.replace(/\s+/g, ' ');
+        assert.match(text, /paused because max_connections is \d+ there and 150 on the master/);
+        assert.match(text, /raise the settings and restart the standby/);
+        assert.doesNotMatch(text, /pg_wal_replay_resume/);
+      }
       const wall = Date.now();
 
       const next = await three.crash(old);

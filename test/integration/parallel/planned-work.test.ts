@@ -246,11 +246,14 @@ describe('planned work on three servers', { concurrency: false }, () => {
     assert.ok(target !== undefined);
     const refused = await run(target, 'switchover', target.name);
     assert.equal(refused.code, 4);
-    assert.match(refused.err, new RegExp(`there is no master now.*: ${master.name}, .*does not answer`));
+    assert.match(
+      refused.err,
+      new RegExp(`no master is reachable .*: the last master, ${master.name}, .*does not answer`),
+    );
     assert.match(refused.err, /pgkeeper explain[\s\S]*pgkeeper failover/);
     const done = await run(target, 'failover', target.name, '--yes');
     assert.equal(done.code, 0, done.err);
-    assert.match(done.err, /The cluster is paused: that ends with it/);
+    assert.match(done.err, /The cluster is paused\. This failover ends the pause/);
     await until('the pause is over', async () => {
       const [row] = await target.server.query<{ pause: string }>('select pause from pgkeeper.cluster_plan');
       return row?.pause === 'off';

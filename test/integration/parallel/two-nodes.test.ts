@@ -216,8 +216,8 @@ describe('two nodes, quorum = strict', { concurrency: false }, () => {
       assert.ok(!reasonsOf(standby, wall).includes('promoting'));
       assert.equal(await inRecovery(standby), true);
       const explained = await pgkeeper(['explain', '-d', standby.server.conninfo()]);
-      assert.match(explained.out, /nobody would be promoted/);
-      assert.match(explained.out, /no majority: 1 of 2 voters would be there, 2 are needed/);
+      assert.match(explained.out, /No\s+node\s+can\s+be\s+promoted/);
+      assert.match(explained.out, /no majority: 1 of 2 voters available, 2 needed/);
       await bringBack(old);
       await two.untilTakenOver({ ...old, name: '' }, since);
       const master = await two.master();
@@ -292,7 +292,7 @@ describe('three nodes, two of them lost', { concurrency: false }, () => {
     assert.ok(!reasons.includes('promoting') && !reasons.includes('went-async'), reasons.join());
     const on = ['-d', left.server.conninfo()];
     const explained = await pgkeeper(['explain', ...on]);
-    assert.match(explained.out, /no majority: 1 of 3 voters would be there, 2 are needed/);
+    assert.match(explained.out, /no majority: 1 of 3 voters available, 2 needed/);
     const status = await pgkeeper(['status', ...on]);
     for (const { name } of gone) {
       assert.match(explained.out, new RegExp(`${name}: not promoted, cannot be reached`));

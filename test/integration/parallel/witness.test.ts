@@ -144,7 +144,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     assertSafe(row?.standby === true, `${other.name} was promoted without the commits of ${master.name}`);
     const there = ['-d', other.server.conninfo()];
     const explained = await pgkeeper(['explain', ...there]);
-    assert.match(explained.out, /nobody would be promoted/);
+    assert.match(explained.out, /No\s+node\s+can\s+be\s+promoted/);
     assert.match(
       explained.out,
       new RegExp(`is degraded: only\\s+${master.name} has .* waits\\s+for\\s+${master.name}\\.`, 's'),
@@ -165,7 +165,10 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     await witness.replace();
     await master.worker.untilDecision('witness-changed', wall);
     await two.untilWriting();
-    assert.match((await statusNow()).warnings.join(), /another server answers in the place of witness w/);
+    assert.match(
+      (await statusNow()).warnings.join(),
+      /a different server answers at the address of witness w/,
+    );
     const check = await pgkeeper(['check', ...(await on())]);
     assert.equal(check.code, 1);
     assert.match(check.out, /add-witness under another name, then pgkeeper del-witness w/);

@@ -109,10 +109,10 @@ test('a master-only command on a standby shows how to reach the master, without 
 
 test('without a master, the hint does not point to the former master', () => {
   const lost = notOnStandby(clusterOf({ n1: { failure: gone } }), 'switchover');
-  assert.match(lost.message, /^there is no master now, .*: n1, the last one, does not answer \(/);
+  assert.match(lost.message, /^no master is reachable .*: the last master, n1, does not answer \(/);
   assert.match(lost.hints.join(), /pgkeeper explain.*pgkeeper failover/);
   const fenced = notOnStandby(clusterOf({ n1: { observation: { inRecovery: true } } }), 'switchover');
-  assert.match(fenced.message, /: n1, the last one, is a standby now$/);
+  assert.match(fenced.message, /: the last master, n1, is a standby now$/);
 });
 
 test('a reason that applies to every standby is reported once', () => {

@@ -17,7 +17,7 @@ test('a complete synchronous set is not reported', () => {
 
 test('one missing standby of two is a warning that names it', () => {
   const of = { syncWish: 'ANY 2 (n2, n3)', syncWished: 2, syncMembers: ['n2'] };
-  assert.match(found(of), /^warning: commits wait for 1 standby, .* asks for 2 -> let n3 stream again/);
+  assert.match(found(of), /^warning: commits wait for 1 standby, .* asks for 2 -> restore replication to n3/);
 });
 
 test('an unknown name leaves too few standbys, and no node is reported as down', () => {

@@ -312,8 +312,11 @@ test('two nodes without a witness: a warning, and with quorum = strict a problem
   const found = across(clusterOf({ n1: strict, n2: strict }, of), facts, []);
   assert.equal(found.find((one) => one.topic === 'quorum')?.level, 'problem');
   const mixed = across(clusterOf({ n1: strict }, of), facts, []);
-  assert.match(mixed.map(({ text }) => text).join(), /strict on n1 and auto on n2, and each goes by its own/);
-  assert.doesNotMatch(found.map(({ text }) => text).join(), /each goes by its own/);
+  assert.match(
+    mixed.map(({ text }) => text).join(),
+    /strict on n1 and auto on n2, and each worker uses its own setting/,
+  );
+  assert.doesNotMatch(found.map(({ text }) => text).join(), /each worker uses its own setting/);
   assert.doesNotMatch(mixed.map(({ text }) => text).join(), /two masters|quorum = strict/, 'neither holds');
 });
 
@@ -321,7 +324,7 @@ test('priority 0 on every standby is a problem, with the command that fixes it',
   const never = { observation: { priority: 0 } };
   const [failover] = forecastFindings(clusterOf({ n2: never, n3: never }), []);
   assert.equal(failover?.level, 'problem');
-  assert.match(failover?.text ?? '', /nobody may be promoted: .*priority/);
+  assert.match(failover?.text ?? '', /no node may be promoted: .*priority/);
   assert.match(failover?.mend ?? '', /pgkeeper priority n2 100/);
 });
 

@@ -1,4 +1,4 @@
-/** What `explain` foresees from looks at the nodes. */
+/** What `explain` predicts for a given poll of the cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Forecast, forecastOf, outageLines } from '../../../src/cli/cluster/forecast.js';
@@ -23,13 +23,13 @@ test('with equal data the node named first in synchronous_standby_names would be
   assert.equal(forecast.commits.must_be_present, 2, '|R| - k + 1');
 });
 
-test('who has received more goes first, and by how much is told', () => {
+test('the node with more WAL ranks first, and the difference is shown', () => {
   const forecast = forecastOf(clusterOf({ n3: { observation: { received: parseLsn('0/5000400') } } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /n3 has received 1\.0 kB more than n2/);
 });
 
-test('with equal data priority decides, and 0 is never', () => {
+test('with equal data priority decides, and priority 0 is never promoted', () => {
   const higher = forecastOf(clusterOf({ n3: { observation: { priority: 200 } } }));
   assert.equal(higher.would_promote, 'n3');
   const never = forecastOf(clusterOf({ n2: { observation: { priority: 0 } } }));
@@ -37,14 +37,14 @@ test('with equal data priority decides, and 0 is never', () => {
   assert.match(never.places.find((one) => one.name === 'n2')?.reason ?? '', /priority 0/);
 });
 
-test('a member of the synchronous set goes before one that is none', () => {
+test('a member of the synchronous set ranks before other nodes', () => {
   const of = { syncMembers: ['n3'], syncNeeded: 1, syncWished: 1 };
   const forecast = forecastOf(clusterOf({}, of));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /n3 is a member of the synchronous set, n2 is not/);
 });
 
-test('a node without a worker is not promoted, and that is said', () => {
+test('a node without a worker is not promoted, and the reason is shown', () => {
   const forecast = forecastOf(clusterOf({ n2: { state: null } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.places.find((one) => one.name === 'n2')?.reason ?? '', /no running worker/);
@@ -58,20 +58,20 @@ test('one standby lost: no majority and missing commits both block', () => {
   const text = linesOf(forecast).join('\n').replace(/\s+/g, ' ');
   assert.match(text, /Would be blocked: no majority/);
   assert.doesNotMatch(text, /\bBlocked:/, 'nothing is blocked while there is a master');
-  assert.match(text, /Outage: for as long as nobody can be promoted/);
-  assert.doesNotMatch(text, /writes again within/, 'nobody would take over');
+  assert.match(text, /Outage: until a node can be promoted/);
+  assert.doesNotMatch(text, /writes resume within/, 'no node would take over');
 });
 
-test('without a master and a majority it says what an operator can do, and not where an election will do', () => {
+test('the operator gets a fix only if no election can succeed', () => {
   const lost = { failure: gone } as const;
   assert.match(
     textOf(forecastOf(clusterOf({ n1: lost, n2: lost }))),
-    /Way out: .* pgkeeper failover n3 --dry-run/,
+    /Fix: .* pgkeeper failover n3 --dry-run/,
   );
   assert.equal(forecastOf(clusterOf({ n1: lost })).way_out, null);
 });
 
-test('a lost member of R is awaited, and so is the last master, whose data have every acknowledged commit', () => {
+test('an election waits for a lost synchronous standby, or for the last master', () => {
   const lost = { failure: gone } as const;
   const both = forecastOf(clusterOf({ n1: lost, n2: lost }));
   assert.deepEqual(both.commits.awaited, ['n2', 'n1']);
@@ -81,7 +81,7 @@ test('a lost member of R is awaited, and so is the last master, whose data have 
   assert.equal(back.would_promote, 'n1');
 });
 
-test('while degraded only the old master may come back, and it is named', () => {
+test('in degraded mode the election waits for the old master', () => {
   const forecast = forecastOf(clusterOf({ n1: { failure: gone } }, { syncNeeded: 0 }));
   assert.equal(forecast.would_promote, null);
   assert.match(forecast.blocked_by.join(), /degraded.*n1/);
@@ -89,32 +89,35 @@ test('while degraded only the old master may come back, and it is named', () => 
   assert.match(linesOf(forecast).join('\n').replace(/\s+/g, ' '), /Blocked: .*; waits for n1\./);
 });
 
-test('what is said of acknowledged commits follows the mode of replication, with members or without', () => {
-  const said = (of: Parameters<typeof clusterOf>[1]) =>
+test('the line about acknowledged commits depends on the replication mode', () => {
+  const textFor = (of: Parameters<typeof clusterOf>[1]) =>
     linesOf(forecastOf(clusterOf({}, of)))
       .join('\n')
       .replace(/\s+/g, ' ');
-  assert.match(said({}), /commits: each is on at least 1 of \{n2, n3\}\. 2 of these must be there/);
+  assert.match(
+    textFor({}),
+    /commits: every commit is on at least 1 of n2, n3\. Of these nodes: 2 needed, 2 available/,
+  );
   for (const syncMembers of [['n2', 'n3'], []]) {
-    const degraded = said({ syncNeeded: 0, syncMembers });
-    assert.match(degraded, /degraded: until a wished standby is back only n1 has all of them\./);
-    assert.doesNotMatch(degraded, /replication is off|of these must be there/);
+    const degraded = textFor({ syncNeeded: 0, syncMembers });
+    assert.match(degraded, /degraded: until a synchronous standby is back, only n1 has all of them\./);
+    assert.doesNotMatch(degraded, /replication is off|Of these nodes/);
   }
   const none = { syncWished: 0, syncNeeded: 0, syncMembers: [] };
-  assert.match(said(none), /replication is off/);
+  assert.match(textFor(none), /replication is off/);
 });
 
-test('the former master, back as a standby with its data, is let first', () => {
+test('the former master ranks first when it returns as a standby with its data', () => {
   const forecast = forecastOf(clusterOf({ n1: { observation: { inRecovery: true } } }));
   assert.equal(forecast.would_promote, 'n1');
 });
 
-test('a fenced node that was not the master is no candidate', () => {
+test('a fenced node that was not the master is not a candidate', () => {
   const forecast = forecastOf(clusterOf({ n2: { observation: { fenced: true } } }));
   assert.match(forecast.places.find((one) => one.name === 'n2')?.reason ?? '', /fenced/);
 });
 
-test('the bound on the outage follows the settings of who would be promoted', () => {
+test('the outage estimate uses the settings of the best candidate', () => {
   const keeperSettings = { keepalive_time: '1s', fencing_command: 'fence', command_timeout: '20s' };
   const outage = forecastOf(clusterOf({ n2: { look: { keeperSettings } } })).outage ?? assert.fail();
   assert.equal(outage.failover_time_ms, 3000);
@@ -124,28 +127,28 @@ test('the bound on the outage follows the settings of who would be promoted', ()
   assert.match(outageLines(outage).join('\n'), /T = 3s.*\n.*fencing_command, at most 20s/);
 });
 
-test('who is held up by its own fencing_command is named, and only while there is no master', () => {
+test('a blocked candidate is named only while there is no master', () => {
   const lost = { failure: gone } as const;
   const blocked = forecastOf(clusterOf({ n1: lost, n2: { state: 'standby:blocked' } }));
   assert.deepEqual(blocked.blocked_by, []);
   assert.match(
     blocked.warnings.join(),
-    /n2 is standby:blocked all the same.*election-blocked.*fencing_command/,
+    /n2 is in the state standby:blocked.*election-blocked.*fencing_command/,
   );
   assert.deepEqual(forecastOf(clusterOf({ n1: lost })).warnings, []);
   assert.deepEqual(forecastOf(clusterOf({ n2: { state: 'standby:blocked' } })).warnings, []);
 });
 
-test('with two voters a crash is treated like silence', () => {
+test('with two voters a crash is detected only by the timeout', () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   const forecast = forecastOf(clusterOf({}, { voters: pair, nodes: pair, syncMembers: ['n2'] }));
   assert.equal(forecast.outage?.fast_failover, false);
   const outage = forecast.outage ?? assert.fail();
-  assert.match(outageLines(outage).join(' '), /like silence, since there are only two voters;/);
+  assert.match(outageLines(outage).join(' '), /only by the timeout, because there are only two voters;/);
   const slow = { look: { keeperSettings: { fast_failover: 'off' } } };
   assert.match(
     outageLines(forecastOf(clusterOf({ n2: slow })).outage ?? assert.fail()).join(' '),
-    /like silence, since fast_failover is off;/,
+    /only by the timeout, because fast_failover is off;/,
   );
   assert.deepEqual(forecast.blocked_by, []);
   assert.match(forecast.warnings.join(), /a split can give two masters/);
@@ -155,15 +158,15 @@ test('with two voters a crash is treated like silence', () => {
 const never = { observation: { priority: 0 } } as const;
 const textOf = (forecast: Forecast) => linesOf(forecast).join('\n').replace(/\s+/g, ' ');
 
-test('where every node but the master has priority 0 that is said beforehand, with the way out', () => {
+test('priority 0 on every standby is reported in advance, with the fix', () => {
   const forecast = forecastOf(clusterOf({ n2: never, n3: never }));
   assert.equal(forecast.would_promote, null);
   assert.match(
     textOf(forecast),
-    /nobody would be promoted\..*Would be blocked: nobody may be promoted: .*priority/,
+    /no node would be promoted\..*Would be blocked: no node may be promoted: .*priority/,
   );
-  assert.match(textOf(forecast), /Way out: pgkeeper priority n2 100 /);
-  // Also of a node that does not answer, where set_priority says it.
+  assert.match(textOf(forecast), /Fix: allow one with: pgkeeper priority n2 100\./);
+  // The priority of an unreachable node is known if set_priority has stored it.
   const nodes = ['n1', 'n2', 'n3'].map((name, i) => ({
     ...voterOf(name, i + 1),
     priority: i === 0 ? 100 : 0,
@@ -171,25 +174,25 @@ test('where every node but the master has priority 0 that is said beforehand, wi
   assert.match(textOf(forecastOf(clusterOf({ n2: { failure: gone } }, { nodes }))), /priority n3 100/);
 });
 
-test('and when the master is dead, what the operator does: start it, or name a node', () => {
+test('with priority 0 everywhere and a dead master, the fix is to start it or to name a node', () => {
   const forecast = forecastOf(clusterOf({ n1: { failure: gone }, n2: never, n3: never }));
-  assert.match(textOf(forecast), / Blocked: nobody may be promoted: .*priority/);
-  assert.match(textOf(forecast), /Way out: start n1 again; if it is lost, pgkeeper failover n2 /);
+  assert.match(textOf(forecast), / Blocked: no node may be promoted: .*priority/);
+  assert.match(textOf(forecast), /Fix: start n1 again; if it is lost, pgkeeper failover n2 /);
 });
 
-test('to name a node of priority 0 is no loss to accept; what else stands against it is', () => {
+test('a failover to a node of priority 0 needs no --accept-data-loss; other blockers do', () => {
   const accepted = (n3: NodeChanges) => {
     const cluster = clusterOf({ n1: { failure: gone }, n2: never, n3 });
     const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
     return outlookOf(cluster, node).needs_acceptance;
   };
   assert.equal(accepted(never), false);
-  assert.equal(accepted({ failure: gone }), true, 'no majority, and n3 may have what n2 has not');
+  assert.equal(accepted({ failure: gone }), true, 'no majority, and n3 may have commits that n2 lacks');
 });
 
 const pausedNodes = ['n1', 'n2', 'n3'].map((name, i) => ({ ...voterOf(name, i + 1), pause: 'on' as const }));
 
-test('a pause ends with the failover and is no loss to accept, unless its master may take writes unseen', () => {
+test('a failover in a pause needs --accept-data-loss only if the old master may still commit', () => {
   const outlook = (n1: NodeChanges, of: Parameters<typeof clusterOf>[1] = {}) => {
     const cluster = clusterOf({ n1 }, { nodes: pausedNodes, ...of });
     const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
@@ -203,13 +206,13 @@ test('a pause ends with the failover and is no loss to accept, unless its master
   assert.deepEqual(outlook({ observation: { inRecovery: true } }, off), [null, false]);
 });
 
-test('a loss that is accepted in a pause warns of the master, though the row here says that sync is on', () => {
+test('accepting data loss in a pause warns about the old master, even with sync on', () => {
   const cluster = clusterOf({ n1: { failure: gone }, n3: { failure: gone } }, { nodes: pausedNodes });
   const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
   assert.equal(outlookOf(cluster, node).unfenced, 'n1');
 });
 
-test('one node above 0, the former master back, or nodes that do not say: nothing of priorities', () => {
+test('priorities are not blamed if a node is above 0, the former master is back, or they are unknown', () => {
   for (const changes of [
     { n2: never },
     { n1: { observation: { inRecovery: true } }, n2: never, n3: never },
@@ -221,12 +224,12 @@ test('one node above 0, the former master back, or nodes that do not say: nothin
   }
 });
 
-test('how many votes are needed follows the quorum of who would be promoted, not that of any node', () => {
+test('the votes needed follow the quorum setting of the best candidate', () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   const of = { voters: pair, nodes: pair, syncMembers: ['n2'] };
   const strict = { look: { keeperSettings: { quorum: 'strict' } } };
   const auto = forecastOf(clusterOf({ n1: strict }, of));
-  assert.equal(auto.would_promote, 'n2', 'n2 has auto, and goes by that');
+  assert.equal(auto.would_promote, 'n2', 'n2 has quorum = auto');
   assert.equal(auto.votes.needed, 1);
   assert.match(auto.warnings.join(), /strict on n1 and auto on n2/);
   const blocked = forecastOf(clusterOf({ n2: strict }, of));
@@ -235,7 +238,7 @@ test('how many votes are needed follows the quorum of who would be promoted, not
   assert.equal(silent.would_promote, 'n2');
 });
 
-test('a witness whose row was deleted makes no majority', () => {
+test('a witness whose cluster state was deleted does not count for the majority', () => {
   const voters = [voterOf('n1', 1), voterOf('n2', 2), voterOf('w1', 3, 'witness')];
   const of = { voters, nodes: voters, syncMembers: ['n2'] };
   assert.equal(forecastOf(clusterOf({}, of)).would_promote, 'n2');
@@ -283,7 +286,7 @@ test('a node that was promoted by hand is not recommended, and failover to it wa
   assert.equal(forked?.needs_acceptance, true);
 });
 
-test('a restored node counts for nothing, and advice that names a doubtful node says so', () => {
+test('a restored node is not counted, and advice that names a doubtful node includes a warning', () => {
   const n1 = { failure: gone };
   const restored = { observation: { diverged: true } };
   assert.equal(forecastOf(clusterOf({ n1, n3: restored })).would_promote, null);
@@ -298,4 +301,29 @@ test('a standby whose replay is held up goes after the others, and that is the r
   const forecast = forecastOf(clusterOf({ n2: { observation: { replayHeldUp: true } } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /replay is held up on n2/);
+});
+
+test('a needed standby with an apply delay is reported as the only cause', () => {
+  const forecast = forecastOf(clusterOf({ n3: delayedBy(3_600_000) }));
+  assert.equal(forecast.would_promote, null);
+  assert.equal(forecast.blocked_by.length, 1);
+  assert.match(textOf(forecast), /depends on n3\. Would be blocked: n3 has recovery_min_apply_delay = 1h/);
+  assert.doesNotMatch(textOf(forecast), /1 of 3|1 available|no majority|could be missing/);
+});
+
+test('a blocker that would remain without the apply delay is still reported', () => {
+  const { blocked_by: blocked } = forecastOf(clusterOf({ n2: { failure: gone }, n3: delayedBy(3_600_000) }));
+  assert.match(blocked.join('\n'), /^n3 has recovery_min_apply_delay.*\nno majority: 1 of 3/);
+});
+
+test('replay that a higher limit on the master has paused needs a restart, not a resume', () => {
+  const withLimit = (value: number) => ({
+    obstacleFacts: { ...noObstacles, limits: { max_connections: value, max_wal_senders: 10 } },
+  });
+  const n3 = { observation: { replayPaused: true }, look: withLimit(100) };
+  const text = textOf(forecastOf(clusterOf({ n1: { look: withLimit(150) }, n3 })));
+  assert.match(text, /replay on n3 is paused because max_connections is 100 there and 150 on the master/);
+  assert.match(text, /raise the setting and restart the standby.* ALTER SYSTEM SET max_connections = 150;/);
+  assert.doesNotMatch(text, /pg_wal_replay_resume|max_wal_senders/);
+  assert.match(textOf(forecastOf(clusterOf({ n1: { look: withLimit(100) }, n3 }))), /pg_wal_replay_resume/);
 });

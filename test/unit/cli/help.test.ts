@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import type { Command } from 'commander';
+import { parseSince } from '../../../src/cli/commands/events.js';
 import { nextSteps } from '../../../src/cli/commands/migrate.js';
 import { requestedTarget } from '../../../src/cli/commands/switchover/switchover.js';
 import { createProgram } from '../../../src/cli/program.js';
@@ -127,4 +128,27 @@ test('events takes -f for --follow and -n for --limit', () => {
   const events = commandNamed('events');
   events.parseOptions(['-f', '-n', '5']);
   assert.deepEqual(events.opts(), { follow: true, limit: '5' });
+});
+
+test('events --since takes a duration, or a timestamp that is UTC by default', () => {
+  const since = (text: string) => parseSince(text, Date.parse('2026-03-01T12:00:00Z')).toISOString();
+  assert.equal(since('1h'), '2026-03-01T11:00:00.000Z');
+  assert.equal(since('59d'), '2026-01-01T12:00:00.000Z');
+  assert.equal(since('2026-01-31'), '2026-01-31T00:00:00.000Z');
+  assert.equal(since('2026-01-31 14:00'), '2026-01-31T14:00:00.000Z');
+  assert.equal(since('2026-01-31 14:00:05.25+01'), '2026-01-31T13:00:05.250Z');
+  assert.equal(since('2026-01-31T14:00:05.123Z'), '2026-01-31T14:00:05.123Z');
+  for (const text of ['', 'yesterday', '-1h', '2026-02-30', '2026-13-01', '2026-01-31 25:00'])
+    assert.throws(() => since(text), /neither a duration nor a timestamp/, text);
+});
+
+test('status --watch takes an optional interval, and refuses a bad one', async () => {
+  const status = commandNamed('status');
+  status.parseOptions(['--watch', '--json']);
+  assert.deepEqual(status.opts(), { watch: true, json: true });
+  for (const interval of ['soon', '0']) {
+    const { code, err } = await pgkeeper(['status', '--watch', interval, '-h', '127.0.0.1', '-p', '1']);
+    assert.equal(code, 2);
+    assert.match(err, /^pgkeeper: --watch: /);
+  }
 });

@@ -1,4 +1,4 @@
-/** What `status` and `explain` tell of a server of this host that is down. */
+/** What `status` and `explain` report about a local server that is down. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -40,7 +40,7 @@ async function failureAt(conninfo: string): Promise<CommandFailure> {
   return assert.fail('it answers');
 }
 
-test('whose server it is, what it comes up as, whether a worker runs, and that no other node answers', async () => {
+test('the error names the node, its role at the next start, its worker and the unreachable nodes', async () => {
   const others = [
     { name: 'n1', conninfo: `host=127.0.0.1 port=${await freePort('127.0.0.1')} password=secret` },
     { name: 'n3', conninfo: `host=127.0.0.1 port=${port}` },
@@ -48,29 +48,28 @@ test('whose server it is, what it comes up as, whether a worker runs, and that n
   writeFileSync(join(directory, 'pgkeeper.nodes'), JSON.stringify(others));
   const master = await failureAt(`host=127.0.0.1 port=${port} user=x`);
   assert.equal(master.exitCode, 3);
-  const told = master.hints.join('\n');
-  assert.match(
-    told,
-    new RegExp(`server of n3 in ${directory}, and it is down: .*; started, it comes up as a master\\.`),
-  );
-  assert.match(told, /No worker runs beside it/);
-  assert.match(told, /do not answer either: n1\./);
-  assert.doesNotMatch(told, /secret/);
+  const hints = master.hints.join('\n');
+  assert.match(hints, new RegExp(`server of n3 in ${directory} is down: .*; it would start as a master\\.`));
+  assert.match(hints, /Its worker is not running/);
+  assert.match(hints, /do not answer either: n1\./);
+  assert.doesNotMatch(hints, /secret/);
   writeFileSync(join(directory, 'standby.signal'), '');
   assert.match(
     (await failureAt(`host=${directory} port=${port} user=x`)).hints.join(),
-    /comes up as a standby\./,
+    /would start as a standby\./,
   );
 });
 
-test('where the port belongs to no known data directory, PGDATA is asked for; of another host nothing is said', async () => {
+test('an unknown local port gets the hint to set PGDATA, and a remote host does not', async () => {
   const other = await freePort('127.0.0.1');
-  assert.match((await failureAt(`host=127.0.0.1 port=${other} user=x`)).hints.join(), /With PGDATA set/);
+  assert.match((await failureAt(`host=127.0.0.1 port=${other} user=x`)).hints.join(), /set PGDATA/);
   const remote = await failureAt(`host=host.invalid port=${port} user=x`);
   assert.doesNotMatch(remote.hints.join(), /PGDATA|n3/);
 });
 
-test('a worker is seen without its mark being taken', { skip: process.platform !== 'linux' }, async () => {
+test("checking for a worker does not take the worker's lock", {
+  skip: process.platform !== 'linux',
+}, async () => {
   assert.equal(await workerRuns(directory), false);
   assert.equal(await claimDataDirectory(directory), true);
   assert.equal(await workerRuns(directory), true);

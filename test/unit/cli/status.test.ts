@@ -1,13 +1,13 @@
-/** What `status` makes of looks at the nodes. */
+/** What `status` reports for a given poll of the cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isSameNode } from '../../../src/cli/cluster/cluster-poll.js';
+import { type ClusterPoll, isSameNode } from '../../../src/cli/cluster/cluster-poll.js';
 import { forecastOf } from '../../../src/cli/cluster/forecast.js';
 import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
-import { clusterOf, gone, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, gone, noObstacles, voterOf } from '../../support/cluster-looks.js';
 
-test('a healthy cluster is shown as interface.md promises it', () => {
+test('a healthy cluster has the documented JSON values', () => {
   const status = statusOf(clusterOf());
   assert.equal(status.epoch, 4);
   assert.equal(status.master, 'n1');
@@ -31,7 +31,7 @@ test('a healthy cluster is shown as interface.md promises it', () => {
   );
 });
 
-test('a server out of reach is unreachable whatever its worker last said elsewhere, and the reason is shown', () => {
+test('an unreachable server is shown as unreachable, with the reason, whatever its worker last reported', () => {
   const status = statusOf(clusterOf({ n3: { failure: gone } }));
   const node = status.nodes[2];
   assert.equal(node?.reachable, false);
@@ -40,12 +40,12 @@ test('a server out of reach is unreachable whatever its worker last said elsewhe
   assert.match(status.warnings.join(), /n3 cannot be reached from here/);
 });
 
-test('a server that its worker is bringing back is shown as that while it does not answer', () => {
+test('a server that is down for a rejoin is shown as rejoining', () => {
   const status = statusOf(clusterOf({ n3: { failure: gone, state: 'rejoining' } }));
   assert.equal(status.nodes[2]?.state, 'rejoining');
 });
 
-test('a server without a worker is told apart from one that is gone', () => {
+test('a server without a worker is distinguished from an unreachable one', () => {
   const status = statusOf(clusterOf({ n2: { state: null } }));
   assert.equal(status.nodes[1]?.reachable, true);
   assert.equal(status.nodes[1]?.worker, false);
@@ -53,40 +53,43 @@ test('a server without a worker is told apart from one that is gone', () => {
   assert.match(status.warnings.join(), /n2 has no running worker/);
 });
 
-test('a standby that answers and is not sent anything is told of, whatever state its worker shows', () => {
+test('a standby that does not stream gets a warning, whatever the state of its worker', () => {
   const status = statusOf(clusterOf({ n1: { observation: { replication: [] } } }));
   assert.equal(status.nodes[1]?.state, 'standby:connected');
   assert.match(status.warnings.join('\n'), /^n2 does not stream from n1: /m);
   assert.match(status.warnings.join('\n'), /^n3 does not stream from n1: /m);
   const gone1 = statusOf(clusterOf({ n1: { failure: gone }, n3: { failure: gone } }));
-  assert.doesNotMatch(gone1.warnings.join(), /does not stream/, 'nobody knows');
+  assert.doesNotMatch(gone1.warnings.join(), /does not stream/, 'only the master could report it');
 });
 
-test('a worker that says nothing for long is not there', () => {
+test('a worker that has been silent for long counts as not running', () => {
   const silent = { workers: [{ node: 'n2', state: 'standby:connected', silentMs: 120_000 }] };
   const status = statusOf(clusterOf({ n1: { look: silent }, n2: { look: silent }, n3: { look: silent } }));
   assert.equal(status.nodes[1]?.worker, false);
 });
 
-test('sync is off without a wish, degraded without a standby', () => {
+test('sync is off if not configured, and degraded without a standby', () => {
   assert.equal(statusOf(clusterOf({}, { syncWished: 0, syncNeeded: 0, syncMembers: [] })).sync, 'off');
   assert.equal(statusOf(clusterOf({}, { syncNeeded: 0 })).sync, 'degraded');
 });
 
-test('fewer standbys in the synchronous set than wished are told, and only its members are shown in it', () => {
+test('a synchronous set smaller than configured gets a warning, and only its members are marked', () => {
   const status = statusOf(
     clusterOf(
       { n3: { failure: gone } },
       { syncWish: 'ANY 2 (n2, n3)', syncWished: 2, syncNeeded: 1, syncMembers: ['n2'] },
     ),
   );
-  assert.equal(status.sync, 'on', 'as it was promised');
+  assert.equal(status.sync, 'on', 'the value of release 0.2.0');
   assert.deepEqual(status.sync_set, { needed: 1, wished: 2, members: ['n2'] });
   const { [0]: head, [4]: n2, [5]: n3 } = statusLines(status);
   assert.match(head ?? '', / {3}sync 1 of 2 {3}/);
   assert.match(n2 ?? '', /^n2 .* sync /);
   assert.doesNotMatch(n3 ?? '', / sync /);
-  assert.match(status.warnings.join(), /commits wait for 1 standby, .* asks for 2; let n3 stream again/);
+  assert.match(
+    status.warnings.join(),
+    /commits wait for 1 standby, .* asks for 2; restore replication to n3/,
+  );
   assert.match(statusLines(statusOf(clusterOf()))[0] ?? '', / {3}sync on {3}/);
   const degraded = statusOf(clusterOf({}, { syncNeeded: 0 }));
   assert.ok(!degraded.nodes.some((node) => node.is_sync));
@@ -103,26 +106,26 @@ test('the lag is what the master has flushed and the standby has not replayed', 
   assert.equal(status.nodes[1]?.lag_bytes, 0x1000);
 });
 
-test('an old master that is still writable is called out', () => {
+test('an old master that is still writable gets a warning', () => {
   const status = statusOf(clusterOf({ n3: { observation: { inRecovery: false } } }));
   assert.match(status.warnings.join(), /n3 is writable, but n1 is the master of epoch 4/);
 });
 
-test('where no master is in reach each standby says how old the newest is that it has of it', () => {
+test('without a reachable master, each standby shows its last contact', () => {
   const walReceiver = { status: 'streaming', host: 'n2', port: 5432, lastMessageAgeMs: 10 };
   const status = statusOf(
     clusterOf({
       n1: { failure: gone },
       n2: { observation: { walReceiver: null }, look: { replayedAgeMs: 12_000 } },
-      // What another standby sends is no word of the master.
+      // A message from another standby is not contact with the master.
       n3: { observation: { walReceiver }, look: { replayedAgeMs: null } },
     }),
   );
-  assert.match(status.warnings.join('\n'), /^the newest that n2 has of its master n1 is 12 s old$/m);
-  assert.match(status.warnings.join('\n'), /^n3 has heard nothing of its master n1 since it was started$/m);
+  assert.match(status.warnings.join('\n'), /^n2 last had contact with master n1 12 s ago$/m);
+  assert.match(status.warnings.join('\n'), /^n3 has had no contact with master n1 since it started$/m);
   assert.ok(Math.abs(Date.now() - 12_000 - Date.parse(status.nodes[1]?.heard_of_master ?? '')) < 2000);
   const healthy = statusOf(clusterOf());
-  assert.doesNotMatch(healthy.warnings.join(), /heard|newest/);
+  assert.doesNotMatch(healthy.warnings.join(), /contact/);
   assert.ok(Date.parse(healthy.nodes[1]?.heard_of_master ?? '') > Date.now() - 2000, 'by its stream');
 });
 
@@ -156,24 +159,24 @@ test('two nodes without a witness are warned about; a witness ends the warning a
   assert.deepEqual(status.warnings, []);
   assert.match(
     clusterWith({ ...look, timeline: 2 }).warnings.join(),
-    /another server answers in the place of witness w/,
+    /a different server answers at the address of witness w/,
   );
 });
 
-test('a server that is no node any more is told so, by status and by explain', () => {
+test('status and explain warn if the connected server is not a node', () => {
   const removed = { name: 'n4', removedAt: '2026-01-02T03:04:05Z', hasWorker: true, isWritable: false };
   const text =
-    /^n4, the server asked, is no node any more: it was removed at 2026-01-02T03:04:05Z; .*a worker still runs beside it/;
+    /^the connected server, n4, is not a node of this cluster \(removed at 2026-01-02T03:04:05Z\)\. .*Its worker still runs/;
   assert.match(statusOf({ ...clusterOf(), stranger: removed }).warnings[0] ?? '', text);
   assert.match(forecastOf({ ...clusterOf(), stranger: removed }).warnings[0] ?? '', text);
   const never = { name: 'n4', removedAt: null, hasWorker: false, isWritable: false };
   assert.match(
     statusOf({ ...clusterOf(), stranger: never }).warnings.join(),
-    /is no node of this cluster; it has no vote, is never promoted, and no worker looks after it/,
+    /is not a node of this cluster\. It has no vote and is never promoted\. No worker manages it/,
   );
   assert.match(
     statusOf({ ...clusterOf(), stranger: { ...never, isWritable: true } }).warnings[0] ?? '',
-    /is no node of this cluster, but it takes writes, which are lost: stop it; it has no vote/,
+    /is not a node of this cluster\. It accepts writes .*: stop it\. It has no vote/,
   );
 });
 
@@ -185,7 +188,7 @@ test('a name that application_name has cut off is still recognised', () => {
   assert.ok(!isSameNode({ node: 'n1', state, silentMs: 0 }, 'n11'));
 });
 
-test('the votes a master needs follow its own quorum, and that the nodes differ is told', () => {
+test("the votes needed follow the master's quorum setting, and differing settings get a warning", () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   const of = { voters: pair, nodes: pair, syncMembers: ['n2'] };
   const strict = { look: { keeperSettings: { quorum: 'strict' } } };
@@ -193,14 +196,68 @@ test('the votes a master needs follow its own quorum, and that the nodes differ 
   assert.equal(ofStandby.quorum.needed, 1, 'the master has auto');
   assert.match(ofStandby.warnings.join(), /quorum is strict on n2 and auto on n1/);
   assert.equal(statusOf(clusterOf({ n1: strict }, of)).quorum.needed, 2);
-  // On its way: with a witness registered every worker is strict, as in the core.
+  // As soon as a witness is registered, every worker is strict, as in the core.
   const nodes = [...pair, voterOf('w', 3, 'witness')];
   assert.equal(statusOf(clusterOf({}, { ...of, nodes })).quorum.needed, 2);
 });
 
-test('that nobody may be promoted is told while the master lives', () => {
+test('priority 0 on every standby gets a warning while the master runs', () => {
   const never = { observation: { priority: 0 } };
   const { warnings } = statusOf(clusterOf({ n2: never, n3: never }));
-  assert.match(warnings.join(), /nobody may be promoted: .*; pgkeeper priority n2 100/);
-  assert.doesNotMatch(statusOf(clusterOf({ n2: never })).warnings.join(), /nobody/);
+  assert.match(warnings.join(), /no node may be promoted: .*: pgkeeper priority n2 100/);
+  assert.doesNotMatch(statusOf(clusterOf({ n2: never })).warnings.join(), /may be promoted/);
+});
+
+const onTerminal = (cluster: ClusterPoll, width = 80): string =>
+  statusLines(statusOf(cluster), width).join('\n');
+
+test('the table in a pipe has the columns of release 0.2.0', () => {
+  assert.deepEqual(statusLines(statusOf(clusterOf()))[2]?.split(/ {2,}/), [
+    ...['NODE', 'ROLE', 'STATE', 'REACHABLE', 'NEXT', 'SYNC', 'TIMELINE', 'LSN', 'LAG'],
+    ...['VOTE HELD BY', 'SINCE'],
+  ]);
+});
+
+test("a terminal shows addresses, the node that was asked, and PostgreSQL's sync_state", () => {
+  const voters = ['host=db1 port=5432 password=secret', 'postgresql://u:secret@[::1]:5433/d', 'host=db3'].map(
+    (conninfo, i) => ({ ...voterOf(`n${i + 1}`, i + 1), conninfo }),
+  );
+  const n1 = { look: { syncStates: new Map([['n2', 'quorum']]) } };
+  const text = onTerminal({ ...clusterOf({ n1 }, { voters, nodes: voters }), asked: 'n2' });
+  assert.match(text, /^n1 +db1:5432 +master:connected +- /m);
+  assert.match(text, /^n2\* +\[::1\]:5433 +standby:connected +quorum /m);
+  assert.match(text, /^n3 +db3 /m);
+  assert.match(text, /^next master: n2$/m);
+  assert.doesNotMatch(text, /secret|ROLE|REACHABLE/);
+});
+
+test('the output fits 80 columns with long names and warnings, and a wide terminal shows every column', () => {
+  const voters = [1, 2, 3].map((i) => ({
+    ...voterOf(`${'long_name_'.repeat(6)}${i}`, i),
+    conninfo: `host=db${i}.production.eu-central.example.com port=5432`,
+  }));
+  const [master = '', standby = ''] = voters.map(({ name }) => name);
+  const of = { voters, nodes: voters, master, syncMembers: [standby] };
+  const cluster = clusterOf({ [master]: { failure: gone }, [standby]: { state: null } }, of);
+  for (const line of onTerminal(cluster).split('\n')) assert.ok(line.length <= 80, line);
+  assert.match(onTerminal(cluster), /^long_\S*…\S*_3 +db3\S*…\S*:5432 /m);
+  assert.match(onTerminal(cluster, 250), /^NODE +ADDRESS +STATE +SYNC +TL +LSN +LAG +VOTE FOR +SINCE$/m);
+});
+
+test('a terminal does not call a reachable server without a worker unreachable', () => {
+  const text = onTerminal(clusterOf({ n2: { state: null } }));
+  assert.match(text, /^n2 .* standby \(no worker\) /m);
+  assert.doesNotMatch(text, /unreachable/);
+});
+
+test('a terminal names no next master if a delayed standby blocks the failover', () => {
+  const n2 = { look: { obstacleFacts: { ...noObstacles, applyDelayMs: 3_600_000 } } };
+  const text = onTerminal(clusterOf({ n2 }));
+  assert.match(text, /^next master: none /m);
+  assert.match(text, /^! failover is blocked: n2 has recovery_min_apply_delay = 1h/m);
+});
+
+test('paused replay gets a warning', () => {
+  const { warnings } = statusOf(clusterOf({ n3: { observation: { replayPaused: true } } }));
+  assert.match(warnings.join(), /^replay on n3 is paused.*SELECT pg_wal_replay_resume\(\);$/);
 });

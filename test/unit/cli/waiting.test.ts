@@ -1,4 +1,4 @@
-/** Commands that wait keep to their time, and go on elsewhere, when the host they ask vanishes in the middle of it. */
+/** Commands that wait keep their timeout, and move to another host, when their host stops answering. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type pg from 'pg';
@@ -19,7 +19,7 @@ async function serverWith(answer: (statement: string) => Answer): Promise<Script
   return server;
 }
 
-/** Gives the answers one after the other to what matches, and then none. */
+/** Answers matching statements with `answers`, in order, and then stays silent. */
 function thenSilent(pattern: RegExp, ...answers: readonly Answer[]): (statement: string) => Answer {
   const left = [...answers];
   return (statement) => (pattern.test(statement) ? (left.shift() ?? 'silence') : []);
@@ -32,7 +32,7 @@ function clientOf(server: ScriptedServer): Promise<pg.Client> {
 const hanging = { timeout: 30_000 };
 const request = (state: string): Answer => [{ id: '7', target: 'n2', state, reason: '' }];
 
-test('a switchover is asked after on the next server when one falls silent', hanging, async () => {
+test('a switchover is polled on the next server when one stops answering', hanging, async () => {
   const vanishing = await serverWith(thenSilent(/requests/, request('running')));
   const other = await serverWith(() => request('done'));
   const row = await untilFinished([vanishing.conninfo, other.conninfo], 7, 25_000, () => undefined);
@@ -40,23 +40,23 @@ test('a switchover is asked after on the next server when one falls silent', han
   assert.equal(await untilFinished([vanishing.conninfo], 7, 100, () => undefined), null);
 });
 
-test('the wait for a vote ends in time', hanging, async () => {
+test('the wait for a vote times out', hanging, async () => {
   const client = await clientOf(await serverWith(thenSilent(/voters/, [{ votes: false, worker: true }])));
   assert.equal(await waitForVote(client, 'n2', true, 1000), 'timeout');
 });
 
-test('the word of a failover is taken back in time, whoever has given it before', hanging, async () => {
-  const word = { target: 'n2', acceptLoss: false, timeoutMs: 1000, epoch: 3, pausedVersion: null };
-  const look = (given: boolean): Answer => [{ given, master: false, state: 'standby:blocked' }];
-  const silent = await clientOf(await serverWith(thenSilent(/lock/, look(true))));
-  await assert.rejects(lendWord(silent, word), /n2 is not master after 1 s \(silent\)/);
+test('a failover request times out, even if another session holds its lock', hanging, async () => {
+  const failover = { target: 'n2', acceptLoss: false, timeoutMs: 1000, epoch: 3, pausedVersion: null };
+  const poll = (given: boolean): Answer => [{ given, master: false, state: 'standby:blocked' }];
+  const silent = await clientOf(await serverWith(thenSilent(/lock/, poll(true))));
+  await assert.rejects(lendWord(silent, failover), /n2 is not master after 1 s \(silent\)/);
   const taken = await serverWith((statement) =>
-    /advisory_lock\(/.test(statement) ? 'silence' : look(false),
+    /advisory_lock\(/.test(statement) ? 'silence' : poll(false),
   );
-  await assert.rejects(lendWord(await clientOf(taken), word), /after 1 s \(standby:blocked\)/);
+  await assert.rejects(lendWord(await clientOf(taken), failover), /after 1 s \(standby:blocked\)/);
 });
 
-test('events --follow goes on with the next host when one falls silent', hanging, async () => {
+test('events --follow moves to the next host when one stops answering', hanging, async () => {
   const event = (id: string): Row => {
     return { id, at: new Date(0), epoch: '1', node: 'n1', code: 'c', sentence: `event-${id}`, details: '{}' };
   };
@@ -75,7 +75,7 @@ test('events --follow goes on with the next host when one falls silent', hanging
   const conninfo = `${hosts} user=u dbname=d sslmode=disable connect_timeout=1`;
   const following = start(['events', '--follow', '-d', conninfo]);
   await until('the event of the other host is shown', () => following.out().includes('event-2'));
-  assert.equal(following.out().split('event-1').length, 2, 'and none twice');
+  assert.equal(following.out().split('event-1').length, 2, 'no event is shown twice');
   following.child.kill('SIGTERM');
   assert.equal(await following.ended, 0);
 });

@@ -1,0 +1,123 @@
+/** The two layouts of `pgkeeper status`: one that fits a terminal, and a fixed one for scripts. Pure. */
+import { type Cell, formatBytes, tableLines, wrapped } from '../terminal/output.js';
+import type { ClusterStatus, NodeStatus } from './cluster-status.js';
+import { ageOf } from './status-warnings.js';
+import { syncText } from './sync-set.js';
+
+type Column = readonly [heading: string, cell: (node: NodeStatus) => Cell];
+
+function layOut(columns: readonly Column[], nodes: readonly NodeStatus[]): readonly string[] {
+  return tableLines(
+    columns.map(([heading]) => heading),
+    nodes.map((node) => columns.map(([, cell]) => cell(node))),
+  );
+}
+
+function lacksWorker({ reachable, worker, role }: NodeStatus): boolean {
+  return reachable && !worker && role !== 'witness';
+}
+
+function sinceText({ since }: NodeStatus): string | null {
+  return since === null ? null : ageOf(since);
+}
+
+/** `noMaster` begins the line if no node acts as master. */
+function headline(status: ClusterStatus, noMaster: string): string {
+  const { quorum } = status;
+  const master = status.nodes.find(({ name }) => name === status.master);
+  // A master without a worker accepts writes until its guard stops it.
+  const isUnattended = master?.role === 'master' && !master.worker;
+  const isActing = master?.reachable === true && (master.state.startsWith('master:') || isUnattended);
+  const who = isActing
+    ? `master ${status.master}${isUnattended ? ' (no worker)' : ''}`
+    : `${noMaster} (last: ${status.master ?? 'none'})`;
+  return `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed`;
+}
+
+function pipeState(node: NodeStatus): string {
+  if (node.disk !== null) return `${node.state} (disk ${node.disk})`;
+  return lacksWorker(node) ? `${node.state} (no worker)` : node.state;
+}
+
+const pipeColumns: readonly Column[] = [
+  ['NODE', (node) => node.name],
+  ['ROLE', (node) => node.role],
+  ['STATE', pipeState],
+  ['REACHABLE', (node) => node.reachable],
+  ['NEXT', (node) => (node.is_nextmaster ? 'next' : null)],
+  ['SYNC', (node) => (node.is_sync ? 'sync' : null)],
+  ['TIMELINE', (node) => node.timeline],
+  ['LSN', (node) => node.lsn],
+  ['LAG', (node) => formatBytes(node.lag_bytes)],
+  ['VOTE HELD BY', (node) => node.lease],
+  ['SINCE', sinceText],
+];
+
+/** Scripts parse the first line and the table, so both stay as in release 0.2.0. */
+export function pipeLines(status: ClusterStatus): readonly string[] {
+  return [
+    headline(status, 'no master to be seen'),
+    '',
+    ...layOut(pipeColumns, status.nodes),
+    ...status.warnings.map((text) => `! ${text}`),
+  ];
+}
+
+/** Without a worker the state is `unreachable` even if the server answers, so the role is shown instead. */
+function terminalState(node: NodeStatus): string {
+  if (lacksWorker(node)) return `${node.role} (no worker)`;
+  return node.disk === null ? node.state : `${node.state} (disk ${node.disk})`;
+}
+
+/** The columns to drop, in this order, until the table fits. */
+const optionalHeadings = ['LSN', 'SINCE', 'VOTE FOR', 'TL'];
+/** Names and addresses are never shortened to less than this. */
+const shortestText = 8;
+
+function shortened(text: string, most: number): string {
+  if (text.length <= most) return text;
+  // Keep both ends: hosts often differ only in the first label or the port, and names in the last digit.
+  const tail = Math.floor((most - 1) / 2);
+  return `${text.slice(0, most - 1 - tail)}…${text.slice(-tail)}`;
+}
+
+function terminalColumns(asked: string | null, mostText: number): readonly Column[] {
+  return [
+    ['NODE', ({ name }) => `${shortened(name, mostText)}${name === asked ? '*' : ''}`],
+    ['ADDRESS', ({ address }) => address && shortened(address, mostText)],
+    ['STATE', terminalState],
+    ['SYNC', (node) => node.sync_state],
+    ['TL', (node) => node.timeline],
+    ['LSN', (node) => node.lsn],
+    ['LAG', (node) => formatBytes(node.lag_bytes)],
+    ['VOTE FOR', (node) => node.lease && shortened(node.lease, mostText)],
+    ['SINCE', sinceText],
+  ];
+}
+
+/** Drops optional columns first, then shortens names and addresses. */
+function fittedTable({ nodes, asked }: ClusterStatus, width: number): readonly string[] {
+  let dropped = 0;
+  for (let mostText = width; ; ) {
+    const hidden = optionalHeadings.slice(0, dropped);
+    const columns = terminalColumns(asked, mostText).filter(([heading]) => !hidden.includes(heading));
+    const lines = layOut(columns, nodes);
+    if (lines.every((line) => line.length <= width)) return lines;
+    if (dropped < optionalHeadings.length) dropped++;
+    else if (mostText > shortestText) mostText--;
+    else return lines;
+  }
+}
+
+export function terminalLines(status: ClusterStatus, width: number): readonly string[] {
+  const wrap = (text: string): string => wrapped(text, '  ', width);
+  const isAskedListed = status.nodes.some(({ name }) => name === status.asked);
+  return [
+    wrap(headline(status, 'no master')),
+    wrap(`next master: ${status.would_promote ?? 'none (pgkeeper explain shows why)'}`),
+    '',
+    ...fittedTable(status, width),
+    ...(isAskedListed ? ['* the node that was asked'] : []),
+    ...status.warnings.map((text) => wrap(`! ${text}`)),
+  ];
+}
