@@ -12,7 +12,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     ambushCodes: ['handing-over'],
     latencyMs: 60,
     operations: ['switchover', 'switchover-to'],
-    seeds: [65],
+    seeds: [47],
   },
   {
     name: 'clients that somebody else paused are not resumed',
