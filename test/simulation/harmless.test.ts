@@ -9,7 +9,7 @@ import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
 import { perform } from './scenarios/scenario.js';
 
-const seeds = quick ? 40 : 200;
+const seeds = quick ? 25 : 200;
 
 test('tolerable faults, one at a time, cause no failover', () => {
   const failures: string[] = [];

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
+import { quick } from '../support/part.js';
 import type { WorkerClass } from './model/host.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import type { Mutation } from './mutations/mutation.js';
@@ -57,8 +58,10 @@ function search(mutation: Mutation, workerClass: WorkerClass, context: TestConte
   return seen;
 }
 
-for (const mutation of mutations) {
-  test(`mutation is detected: ${mutation.name}`, async (context) => {
+for (const [i, mutation] of mutations.entries()) {
+  // Each mutation loads its own copy of the core, so a quick run takes only every third one.
+  const skip = quick && i % 3 !== 0 && 'not in a quick run';
+  test(`mutation is detected: ${mutation.name}`, { skip }, async (context) => {
     const { workerClass, remove } = await mutatedCore(replacementsOf(mutation));
     try {
       const seen =

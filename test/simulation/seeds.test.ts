@@ -7,8 +7,8 @@ import { quick } from '../support/part.js';
 import { run } from './runs/run.js';
 
 /** The full count meets every kind of fault many times. */
-const fixedSeeds = quick ? 60 : 250;
-const freshSeeds = quick ? 20 : 150;
+const fixedSeeds = quick ? 45 : 250;
+const freshSeeds = quick ? 15 : 150;
 
 function assertNoViolation(seeds: Iterable<number>): void {
   const failures: string[] = [];

@@ -17,11 +17,13 @@ const firstViolation = (seed: number, workerClass: WorkerClass) =>
 const seeds = Array.from({ length: 80 }, (_, i) => i + 1);
 
 test('storms end without a violation', () => {
-  for (const seed of quick ? seeds.slice(0, 15) : seeds)
+  for (const seed of quick ? seeds.slice(0, 10) : seeds)
     assert.equal(firstViolation(seed, Worker), undefined, `npm run soak -- --storms --seed ${seed}`);
 });
 
-test('storms expose an election that ignores the cluster states of witnesses and the WAL of nodes', async () => {
+test('storms expose an election that ignores the cluster states of witnesses and the WAL of nodes', {
+  skip: quick && 'not in a quick run',
+}, async () => {
   const { workerClass, remove } = await mutatedCore([
     ...one('core/election/freeze.js', 'return best?.link ?? null;', 'return null;'),
     ...one('core/lease/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
