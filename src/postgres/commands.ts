@@ -8,7 +8,7 @@ import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
 import { activitySql } from './activity.js';
 import { proveHold } from './hold-proof.js';
-import { observe, observeWitness } from './look.js';
+import { observe, observeWitness } from './poll.js';
 import { shortRetryInterval } from './observation.js';
 import { isOperatorsLock, resumeLockClass } from './operator-lock.js';
 import { endPause, writeRequest } from './planned-work.js';
@@ -74,7 +74,7 @@ export async function runCommand(
       return findWal(session, command.from);
     case 'read-wish':
       return readWish(session);
-    case 'read-word':
+    case 'read-failover-request':
       return readFailoverRequest(session);
     case 'report':
       return report(session, command.events, command.state);

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Heed } from '../core/model/effects.js';
 import type { SessionContext } from './session-context.js';
-import { checkPid, wordKeys } from './votes.js';
+import { checkPid, signalLockKeys } from './votes.js';
 import { isWorkerSql } from './worker-role.js';
 
 /**
@@ -31,10 +31,10 @@ const endPolls = 5;
 
 /** Whether another worker has given notice to this worker on that server. */
 export async function isUnderNotice(session: SessionContext, heed: Exclude<Heed, 'no'>): Promise<boolean> {
-  const keys = wordKeys(session, 'notice', session.ownName);
+  const keys = signalLockKeys(session, 'notice', session.ownName);
   if (!(await findsNotice(session, keys))) return false;
   if (heed === 'ask' || (await session.client.query(endSql, keys)).rowCount === 0) return true;
-  for (let look = 0; look < endPolls; look++) {
+  for (let poll = 0; poll < endPolls; poll++) {
     await delay(2);
     if (!(await findsNotice(session, keys))) return false;
   }

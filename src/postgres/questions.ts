@@ -16,11 +16,11 @@ export const isFailoverRequest = isOperatorsLock(operatorLockClass, 'pgkeeper.fa
  * standby, or `pgkeeper failover`).
  */
 export async function readFailoverRequest(session: SessionContext): Promise<Answer> {
-  const { rows } = await session.client.query<{ word: number | null }>(
-    `select max(l.objid::bigint)::int as word from pg_locks l where ${isFailoverRequest}`,
+  const { rows } = await session.client.query<{ request: number | null }>(
+    `select max(l.objid::bigint)::int as request from pg_locks l where ${isFailoverRequest}`,
   );
-  const word = rows[0]?.word ?? null;
-  return { kind: 'word', acceptLoss: word === null ? null : word === operatorLock.acceptLoss };
+  const request = rows[0]?.request ?? null;
+  return { kind: 'failover-request', acceptLoss: request === null ? null : request === operatorLock.acceptLoss };
 }
 
 /**

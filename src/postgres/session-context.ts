@@ -24,7 +24,7 @@ export interface SessionContext {
   /** The cluster for which the server is a witness. Null on a node. */
   readonly witness: WitnessKey | null;
   /** Null on every server except the local one. */
-  readonly endsWithinRecord: ((look: Observation) => boolean) | null;
+  readonly endsWithinRecord: ((poll: Observation) => boolean) | null;
   readonly leaseTtlMs: () => number;
   readonly applicationName: () => string;
   /** pgkeeper.cluster_state, or a witness's table, existed at the last poll. */

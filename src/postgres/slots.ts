@@ -81,15 +81,15 @@ export async function reconcileSlots(
   };
   const failures: string[] = [];
   const master = nodes.find(({ name, is_master }) => is_master && name !== node.name);
-  let look: SlotPoll | null = null;
+  let poll: SlotPoll | null = null;
   if (!own.inRecovery) toMaster.end();
   else if (takesPart(own.nodes, node) && master !== undefined)
-    look = await slotsOf(toMaster, wholeConninfo(master.conninfo), deadlineMs).catch((error: unknown) => {
+    poll = await slotsOf(toMaster, wholeConninfo(master.conninfo), deadlineMs).catch((error: unknown) => {
       failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
       return null;
     });
   const done: SlotAction[] = [];
-  for (const action of planSlots(own, look, node)) {
+  for (const action of planSlots(own, poll, node)) {
     try {
       if (await perform(client, action, row, deadlineMs)) done.push(action);
     } catch (error) {

@@ -28,7 +28,7 @@ const deleteSql = `delete from pgkeeper.events e using (
  * Deletes at most one batch of events older than `retentionMs`, or none if that is null. `name` becomes the
  * session's application_name.
  */
-export async function lookAfter(
+export async function runUpkeep(
   client: pg.Client,
   retentionMs: number | null,
   name: string,

@@ -25,7 +25,7 @@ export interface SessionOptions {
   /** How long a server that accepted the connection may take to get ready for queries. */
   readonly startupTimeoutMs: () => number;
   /** Whether an incomplete WAL record is all that the local server has left to replay. */
-  readonly endsWithinRecord: (look: Observation) => boolean;
+  readonly endsWithinRecord: (poll: Observation) => boolean;
 }
 
 interface Session {

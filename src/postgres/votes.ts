@@ -37,7 +37,7 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
   );
   // The usual result during an election, some hundred times a second. There is nothing to check or release.
   if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
-  const own = wordKeys(session, 'resigned', session.ownName);
+  const own = signalLockKeys(session, 'resigned', session.ownName);
   const values = [key, `^${prefix}(.*)$`, session.applicationName(), ...own];
   const [facts] = (await client.query<Facts>(factsSql, values)).rows;
   const left = facts?.holders === 1 ? facts.left : [];
@@ -50,11 +50,11 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
     if (hasResigned) await client.query(takeBackSql, own);
     // The vote replaces the notice: no other worker can renew here while this one holds the vote.
     if (session.noticeTo !== null)
-      await client.query(takeBackSql, wordKeys(session, 'notice', session.noticeTo));
+      await client.query(takeBackSql, signalLockKeys(session, 'notice', session.noticeTo));
     session.noticeTo = null;
   }
   const resigned = nodes.filter((name) =>
-    facts?.words.includes(wordKeys(session, 'resigned', name).join(' ')),
+    facts?.signals.includes(signalLockKeys(session, 'resigned', name).join(' ')),
   );
   return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), resigned };
 }
@@ -64,13 +64,13 @@ export async function tryVote(session: SessionContext, nodes: readonly string[])
  * node (core/lease/notice.ts). They are 62 bits of a hash of the node's name and, on a witness, of its
  * cluster. application_name cannot carry this, because it is too short for some names.
  */
-export function wordKeys(
+export function signalLockKeys(
   { witness }: SessionContext,
-  word: 'resigned' | 'notice',
+  signal: 'resigned' | 'notice',
   node: string,
 ): [number, number] {
   const hash = createHash('sha256')
-    .update(`pgkeeper ${word} ${witness?.systemIdentifier ?? ''} ${node}`)
+    .update(`pgkeeper ${signal} ${witness?.systemIdentifier ?? ''} ${node}`)
     .digest();
   return [hash.readUInt32BE(0) >>> 1, hash.readUInt32BE(4) >>> 1];
 }
@@ -92,7 +92,7 @@ interface Facts {
    * The keys of locks that may be resignations. Any role can take any advisory lock, so only locks of the
    * workers' role count.
    */
-  readonly words: readonly string[];
+  readonly signals: readonly string[];
 }
 
 const factsSql = `with ${activitySql},
@@ -106,7 +106,7 @@ const factsSql = `with ${activitySql},
       or a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())
         and octet_length(a.application_name) < 63 and substring(a.application_name from $2) = substring($3::text from $2)) as left,
     pg_backend_pid() in (select pid from own) as resigned,
-    array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as words`;
+    array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as signals`;
 
 /**
  * Whether the primary_conninfo in the files is in effect. No vote is granted until it is. The holder of the
@@ -147,17 +147,17 @@ export async function release(
 ): Promise<Answer> {
   const { client } = session;
   const none: (number | null)[] = [null, null];
-  const resignation = resigns ? wordKeys(session, 'resigned', session.ownName) : none;
-  const notice = noticeTo === null ? none : wordKeys(session, 'notice', noticeTo);
-  const [words] = (
+  const resignation = resigns ? signalLockKeys(session, 'resigned', session.ownName) : none;
+  const notice = noticeTo === null ? none : signalLockKeys(session, 'notice', noticeTo);
+  const [signals] = (
     await client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
       ...resignation,
       ...notice,
     ])
   ).rows;
-  session.noticeTo = words?.bridged === true ? noticeTo : null;
+  session.noticeTo = signals?.bridged === true ? noticeTo : null;
   // Withdraw a notice that had a gap, because the other worker may have renewed its vote in that gap.
-  if (session.noticeTo === null && words?.noticed === true) await client.query(takeBackSql, notice);
+  if (session.noticeTo === null && signals?.noticed === true) await client.query(takeBackSql, notice);
   const { rows } = await client.query<{ left: number }>(
     `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
   );

@@ -18,7 +18,7 @@ const archiveBoundMs = 60_000;
 const lastProcessBoundMs = 1000;
 const endBoundMs = 10_000;
 /** pg_ctl polls only ten times a second, which would lengthen the outage. */
-const lookMs = 3;
+const pollMs = 3;
 
 function noteOf(dataDirectory: string): string {
   return join(dataDirectory, 'pgkeeper.handover');
@@ -119,7 +119,7 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
         `the server exited without a clean shutdown (pg_control state "${readControlFile(dataDirectory).state}")`,
       );
     if (performance.now() > until) throw new Error(`the server did not stop within ${deadlineMs} ms`);
-    await delay(lookMs);
+    await delay(pollMs);
   }
 }
 

@@ -234,11 +234,11 @@ class LocalServerControl implements ServerControl {
       // pg_ctl hands the name to a shell, between double quotes.
       logFile.replaceAll(/["$`\\]/g, '\\$&'),
     ];
-    const words = new ServerLog(this.#data, logFile);
+    const log = new ServerLog(this.#data, logFile);
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying at the timeout counts as started.
     if (result.ok || serverProcesses(this.#data).length > 0) return null;
-    return describeFailure('starting the server', result, boundMs) + words.complaints();
+    return describeFailure('starting the server', result, boundMs) + log.complaints();
   }
 
   async stopCleanly(deadlineMs: number): Promise<CleanStop> {

@@ -216,7 +216,7 @@ export class TestCluster {
     await until(
       `the cluster of ${masterName} is settled`,
       async () => {
-        const [row] = await server.look<{ settled: boolean }>(
+        const [row] = await server.poll<{ settled: boolean }>(
           `select jsonb_array_length(c.voters) = jsonb_array_length(c.nodes)
              and (select count(*) from pg_stat_replication where state = 'streaming') >= (select count(*) from pgkeeper.node_info) - 1
              and c.sync_needed = c.sync_wished and (not $1 or c.sync_wished > 0)
@@ -240,7 +240,7 @@ export class TestCluster {
   async master(): Promise<TestNode | null> {
     for (const node of this.nodes) {
       try {
-        const [row] = await node.server.look<{ ok: boolean }>(
+        const [row] = await node.server.poll<{ ok: boolean }>(
           `select not pg_is_in_recovery() and c.master = $1 as ok from pgkeeper.cluster_state c`,
           [node.name],
         );

@@ -231,7 +231,7 @@ export class TestServer {
   }
 
   /** Like `query`, but reuses one session. Use it for polling, because each new session forks a backend. */
-  async look<Row extends pg.QueryResultRow>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
+  async poll<Row extends pg.QueryResultRow>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
     const result = await this.#session.run(this.conninfo(), answerBoundMs, (client) =>
       queryWithDeadline(client, text, values, answerBoundMs),
     );

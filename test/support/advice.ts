@@ -50,7 +50,7 @@ export async function untilReplayWaits({ name, server }: TestNode, event: string
   const sql = `select from pg_stat_activity where backend_type = 'startup' and wait_event = $1`;
   await until(
     `replay on ${name} waits for ${event}`,
-    async () => (await server.look(sql, [event])).length > 0,
+    async () => (await server.poll(sql, [event])).length > 0,
   );
 }
 
@@ -59,7 +59,7 @@ export async function untilReplayed(master: TestNode, standby: TestNode): Promis
   const sql = 'select where pg_last_wal_replay_lsn() >= $1';
   await until(
     `${standby.name} has replayed`,
-    async () => (await standby.server.look(sql, [end?.lsn])).length > 0,
+    async () => (await standby.server.poll(sql, [end?.lsn])).length > 0,
   );
 }
 

@@ -44,7 +44,7 @@ export function rowOf(epoch: number, master: string): Registry {
 }
 
 /** An observation of a long-running server on timeline 2 that neither sends nor receives WAL. */
-export function look(
+export function poll(
   of: Pick<Observation, 'inRecovery' | 'received' | 'registry'> & Partial<Observation>,
 ): Observation {
   return {

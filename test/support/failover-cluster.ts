@@ -151,7 +151,7 @@ export class FailoverCluster {
     for (const { name, server } of this.cluster.nodes)
       if (name !== master.name)
         await until(`${name} streams through its slot`, async () => {
-          const rows = await server.look(
+          const rows = await server.poll(
             `select from pg_stat_wal_receiver where status = 'streaming' and slot_name <> ''`,
           );
           return rows.length > 0;
@@ -226,12 +226,12 @@ export async function untilAllVote(cluster: TestCluster, masterName: string): Pr
 async function doNodesVoteFor(cluster: TestCluster, masterName: string): Promise<boolean> {
   const [row] = await cluster
     .node(masterName)
-    .server.look<{ voters: string[] }>(
+    .server.poll<{ voters: string[] }>(
       `select array(select v ->> 'name' from jsonb_array_elements(voters) v) as voters from pgkeeper.cluster_state`,
     );
   const nodes = cluster.nodes.filter(({ name }) => row?.voters.includes(name));
   const holders = nodes.map(async ({ server }) => {
-    const [vote] = await server.look<{ holder: string }>('select pgkeeper.vote_holder() as holder');
+    const [vote] = await server.poll<{ holder: string }>('select pgkeeper.vote_holder() as holder');
     return vote?.holder;
   });
   return (await Promise.all(holders)).every((holder) => holder === masterName);
@@ -244,9 +244,9 @@ async function doNodesVoteFor(cluster: TestCluster, masterName: string): Promise
 async function areAllHeld(server: TestServer): Promise<boolean> {
   const client = await server.connect();
   try {
-    const look = await pollCluster({ client, conninfo: server.conninfo() });
-    if (look === null) throw new Error('no node is registered');
-    const { held, voters } = statusOf(look).quorum;
+    const poll = await pollCluster({ client, conninfo: server.conninfo() });
+    if (poll === null) throw new Error('no node is registered');
+    const { held, voters } = statusOf(poll).quorum;
     return held === voters;
   } finally {
     await client.end().catch(() => undefined);

@@ -52,7 +52,7 @@ export class ServerPair {
   async untilReplayed(): Promise<void> {
     const [row] = await this.master.query<{ lsn: string }>('select pg_current_wal_flush_lsn()::text as lsn');
     await until('the standby has replayed everything', async () => {
-      return (await this.standby.look('select where pg_last_wal_replay_lsn() >= $1', [row?.lsn])).length > 0;
+      return (await this.standby.poll('select where pg_last_wal_replay_lsn() >= $1', [row?.lsn])).length > 0;
     });
   }
 

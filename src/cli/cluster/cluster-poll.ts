@@ -22,7 +22,7 @@ import {
 } from './registry-place.js';
 import {
   type Answered,
-  lookAt,
+  pollServer,
   type RegisteredNode,
   settingNames,
   type WorkerSession,
@@ -35,7 +35,7 @@ export interface Silent {
 
 export interface NodePoll {
   readonly voter: Voter;
-  readonly look: Answered | Silent;
+  readonly poll: Answered | Silent;
 }
 
 export interface ClusterPoll {
@@ -72,7 +72,7 @@ async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered 
       applicationName: 'pgkeeper',
       connectTimeoutMs: serverPollDeadlineMs,
     });
-    return await lookAt(client, voter.kind === 'node', witnessKeyOf(registry, voter), serverPollDeadlineMs);
+    return await pollServer(client, voter.kind === 'node', witnessKeyOf(registry, voter), serverPollDeadlineMs);
   } catch (error) {
     return { kind: 'silent', failure: classifyFailure(error) };
   } finally {
@@ -83,7 +83,7 @@ async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered 
 /** Polls the connected server. A failure ends the command. */
 export async function pollAsked(session: Session): Promise<Answered> {
   try {
-    return await lookAt(session.client, true, null, serverPollDeadlineMs * 2);
+    return await pollServer(session.client, true, null, serverPollDeadlineMs * 2);
   } catch (error) {
     if (isMissingObject(error)) throw await missingObjects(session);
     const { kind, message } = classifyFailure(error);
@@ -127,17 +127,17 @@ export async function pollCluster(
     );
     if (missing.length === 0) break;
     const found = await Promise.all(
-      missing.map(async (voter) => ({ voter, look: await pollOrAsked(known, voter, asked) })),
+      missing.map(async (voter) => ({ voter, poll: await pollOrAsked(known, voter, asked) })),
     );
     for (const node of found) {
       polls.set(node.voter.name, node);
-      if (node.look.kind !== 'answered') continue;
-      const { observation } = node.look;
+      if (node.poll.kind !== 'answered') continue;
+      const { observation } = node.poll;
       const theirs = observation.registry;
       if (theirs === null) continue;
       if (node.voter.kind === 'node' && compareRegistry(theirs, newestOfNodes) > 0) {
         newestOfNodes = theirs;
-        registered = node.look.registered;
+        registered = node.poll.registered;
       }
       // An election uses the cluster state that a witness stores, unless a different server answers at the
       // witness's address.
@@ -225,30 +225,30 @@ export function strangerText({ stranger }: ClusterPoll): string | null {
 
 /** The connected server counts as reachable even if this host cannot reach its registered address. */
 async function pollOrAsked(registry: Registry, voter: Voter, asked: Answered): Promise<Answered | Silent> {
-  const look = await pollDirectly(registry, voter);
-  return look.kind === 'silent' && asked.observation.nodeName === voter.name ? asked : look;
+  const poll = await pollDirectly(registry, voter);
+  return poll.kind === 'silent' && asked.observation.nodeName === voter.name ? asked : poll;
 }
 
 /**
  * Returns a node's settings, validated as its worker would. The server shows the values for the worker's next
  * start. Values that the running worker reports take precedence.
  */
-export function settingsOfNode(look: Answered, name: string): Judged {
+export function settingsOfNode(poll: Answered, name: string): Judged {
   const entries = settingNames.flatMap((spelling) => {
-    const text = look.keeperSettings[spelling];
+    const text = poll.keeperSettings[spelling];
     const definition = definitionOf(spelling);
     if (text === null || text === undefined || definition === undefined) return [];
     return [{ name: definition.name, text, source: { kind: 'session' as const } }];
   });
   const named: SettingEntry = { name: 'node_name', text: name, source: { kind: 'session' } };
   const judged = judge(mergeEntries([[named], entries]), { ownConninfo: '', dataDirectory: null });
-  return { ...judged, settings: judged.settings && { ...judged.settings, ...look.workerSettings } };
+  return { ...judged, settings: judged.settings && { ...judged.settings, ...poll.workerSettings } };
 }
 
 /** A worker that has sent no statement for this long counts as not running. */
 function longestSilenceMs(cluster: ClusterPoll): number {
-  const times = cluster.nodes.flatMap(({ voter, look }) => {
-    const settings = look.kind === 'answered' ? settingsOfNode(look, voter.name).settings : null;
+  const times = cluster.nodes.flatMap(({ voter, poll }) => {
+    const settings = poll.kind === 'answered' ? settingsOfNode(poll, voter.name).settings : null;
     return settings === null ? [] : [settings.keepaliveTimeMs * settings.keepaliveCount];
   });
   return 2 * Math.max(5000, ...times);
@@ -264,9 +264,9 @@ export function workerStateOf(cluster: ClusterPoll, name: string): string | null
     (a, b) => rankOf(b.voter.name, name, master) - rankOf(a.voter.name, name, master),
   );
   const longestMs = longestSilenceMs(cluster);
-  for (const { look } of order) {
-    if (look.kind !== 'answered') continue;
-    const worker = look.workers.findLast((one) => isSameNode(one, name) && one.silentMs < longestMs);
+  for (const { poll } of order) {
+    if (poll.kind !== 'answered') continue;
+    const worker = poll.workers.findLast((one) => isSameNode(one, name) && one.silentMs < longestMs);
     if (worker !== undefined) return worker.state;
   }
   return null;
@@ -302,7 +302,7 @@ export function holdsCommits({ nodes, registry }: ClusterPoll): boolean {
 }
 
 export function answered(node: NodePoll | undefined): Answered | null {
-  return node?.look.kind === 'answered' ? node.look : null;
+  return node?.poll.kind === 'answered' ? node.poll : null;
 }
 
 /** Names of the voters whose vote the master holds. */

@@ -17,7 +17,7 @@ const texts: Readonly<Record<DiskTrouble['kind'], { readonly fact: string; reado
 };
 
 export function diskTroubleOf({ nodes }: ClusterPoll, name: string): DiskTrouble | null {
-  const notices = nodes.flatMap(({ look }) => (look.kind === 'answered' ? (look.diskNotices ?? []) : []));
+  const notices = nodes.flatMap(({ poll }) => (poll.kind === 'answered' ? (poll.diskNotices ?? []) : []));
   return troubleIn(notices, name);
 }
 

@@ -247,10 +247,10 @@ function isVoter(registry: Registry, node: NodePoll): boolean {
 }
 
 function candidateFor(registry: Registry, node: NodePoll): Candidate | null {
-  const look = answered(node);
-  return look === null || !isVoter(registry, node)
+  const poll = answered(node);
+  return poll === null || !isVoter(registry, node)
     ? null
-    : candidateOf(node.voter, look.observation, registry);
+    : candidateOf(node.voter, poll.observation, registry);
 }
 
 /** The core prefers the first member of the synchronous set that is not the master. */
@@ -298,8 +298,8 @@ function placeOf(
 
 function whyNot(cluster: ClusterPoll, node: NodePoll, obstacles: readonly Obstacle[]): string {
   const { registry } = cluster;
-  if (node.look.kind === 'silent') return `cannot be reached from here: ${failureText(node.look.failure)}`;
-  const { observation } = node.look;
+  if (node.poll.kind === 'silent') return `cannot be reached from here: ${failureText(node.poll.failure)}`;
+  const { observation } = node.poll;
   if (!isVoter(registry, node)) return 'is registered, but has no vote yet';
   const objection = objectionTo(node.voter, observation, registry);
   if (objection !== null) return objection;
@@ -335,9 +335,9 @@ function blockedBy(cluster: ClusterPoll, election: Election, masterAlive: boolea
 }
 
 function outageOf(cluster: ClusterPoll, first: Candidate, candidates: number): Outage | null {
-  const look = answered(cluster.nodes.find((node) => node.voter.name === first.name));
-  const settings = look === null ? null : settingsOfNode(look, first.name).settings;
-  if (look === null || settings === null) return null;
+  const poll = answered(cluster.nodes.find((node) => node.voter.name === first.name));
+  const settings = poll === null ? null : settingsOfNode(poll, first.name).settings;
+  if (poll === null || settings === null) return null;
   const askMs = Math.min(1000, Math.max(100, settings.keepaliveTimeMs / 2));
   const failoverMs = settings.keepaliveTimeMs * settings.keepaliveCount;
   const electionMs = voteBoundMs + promotionMs + rankDelayMs * Math.max(0, candidates - 1);
@@ -350,7 +350,7 @@ function outageOf(cluster: ClusterPoll, first: Candidate, candidates: number): O
     fast_failover: fast,
     slow_because: slowBecause,
     fencing_command_ms: settings.fencingCommand === '' ? 0 : settings.commandTimeoutMs,
-    replay_bytes: Number(look.observation.received - look.observation.replayed),
+    replay_bytes: Number(poll.observation.received - poll.observation.replayed),
   };
 }
 

@@ -14,8 +14,8 @@ export interface HeldCommits {
 export function heldCommitsOf(cluster: ClusterPoll): readonly HeldCommits[] {
   if (!holdsCommits(cluster)) return [];
   const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;
-  const unreachable = cluster.nodes.flatMap(({ voter, look }) =>
-    look.kind === 'silent' ? [`${voter.name} (${failureText(look.failure)})`] : [],
+  const unreachable = cluster.nodes.flatMap(({ voter, poll }) =>
+    poll.kind === 'silent' ? [`${voter.name} (${failureText(poll.failure)})`] : [],
   );
   const causes = [
     ...replayObstacles(cluster),
@@ -40,11 +40,11 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly HeldCommits[] {
 
 function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
   const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
-  return nodes.flatMap(({ voter, look }) =>
+  return nodes.flatMap(({ voter, poll }) =>
     master !== undefined &&
-    look.kind === 'answered' &&
+    poll.kind === 'answered' &&
     voter.kind === 'node' &&
-    mustBeRemade(look.observation, master)
+    mustBeRemade(poll.observation, master)
       ? [voter.name]
       : [],
   );

@@ -26,8 +26,8 @@ export function missingCommitsText({ registry, nodes }: ClusterPoll, name: strin
   if (!isManualPromotion(own) || follows) return null;
   const promoted = `${lacks}: its timeline ${own.timeline} comes from a promotion outside an election`;
   if (own.forkedAt === undefined) return promoted;
-  const ahead = nodes.flatMap(({ voter, look }) =>
-    voter.kind === 'node' && look.kind === 'answered' && forksBefore(own, look.observation)
+  const ahead = nodes.flatMap(({ voter, poll }) =>
+    voter.kind === 'node' && poll.kind === 'answered' && forksBefore(own, poll.observation)
       ? [voter.name]
       : [],
   );

@@ -21,8 +21,8 @@ export function neverPromoted(cluster: ClusterPoll): NeverPromoted | null {
     ({ name, kind }) => kind === 'node' && (name !== master || pollOf(name)?.inRecovery === true),
   );
   const priorities = others.flatMap(({ name, priority }) => {
-    const look = pollOf(name);
-    const known = look === undefined ? priority : priorityOf(registry, name, look.priority);
+    const poll = pollOf(name);
+    const known = poll === undefined ? priority : priorityOf(registry, name, poll.priority);
     return known === undefined ? [] : [known];
   });
   const answering = others.filter(({ name }) => pollOf(name) !== undefined);

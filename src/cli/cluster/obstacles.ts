@@ -24,18 +24,18 @@ const shortWaitMs = 30_000;
 export function obstaclesOf(cluster: ClusterPoll): readonly Obstacle[] {
   const last = answered(cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master));
   const master = last?.observation.inRecovery === false ? last : null;
-  return cluster.nodes.flatMap(({ voter: { name, kind }, look }) => {
-    if (look.kind !== 'answered') return [];
+  return cluster.nodes.flatMap(({ voter: { name, kind }, poll }) => {
+    if (poll.kind !== 'answered') return [];
     const ofReplay =
-      kind === 'node' && look.observation.inRecovery
+      kind === 'node' && poll.observation.inRecovery
         ? [
-            applyDelay(name, look, master !== null),
-            recoveryConflict(name, look),
-            pausedReplay(name, look, master),
+            applyDelay(name, poll, master !== null),
+            recoveryConflict(name, poll),
+            pausedReplay(name, poll, master),
           ]
         : [];
-    const ofHistory = kind === 'node' ? otherHistory(cluster, name, look) : null;
-    return [voteLock(name, look), ofHistory, ...ofReplay].filter((obstacle) => obstacle !== null);
+    const ofHistory = kind === 'node' ? otherHistory(cluster, name, poll) : null;
+    return [voteLock(name, poll), ofHistory, ...ofReplay].filter((obstacle) => obstacle !== null);
   });
 }
 
@@ -57,11 +57,11 @@ export function obstacleText({ text, mend }: Obstacle): string {
 /** ALTER SYSTEM RESET would leave a delay that postgresql.conf sets. */
 export const endApplyDelay = 'ALTER SYSTEM SET recovery_min_apply_delay = 0; SELECT pg_reload_conf();';
 
-function applyDelay(node: string, look: Answered, isMasterAlive: boolean): Obstacle | null {
-  const { applyDelayMs } = look.obstacleFacts;
+function applyDelay(node: string, poll: Answered, isMasterAlive: boolean): Obstacle | null {
+  const { applyDelayMs } = poll.obstacleFacts;
   if (applyDelayMs === 0) return null;
   // A live master may commit at any moment, and the standby then has a commit to wait for.
-  const hasToWait = isMasterAlive || look.observation.replayed < look.observation.received;
+  const hasToWait = isMasterAlive || poll.observation.replayed < poll.observation.received;
   return {
     node,
     cause: 'apply-delay',

@@ -31,7 +31,7 @@ export function onMaster<T>(conninfo: string, run: (session: Session) => Promise
 
 export function notOnStandby({ registry, nodes }: ClusterPoll, command: string): CommandFailure {
   const last = nodes.find(({ voter }) => voter.name === registry.master);
-  if (last?.look.kind === 'answered' && !last.look.observation.inRecovery) {
+  if (last?.poll.kind === 'answered' && !last.poll.observation.inRecovery) {
     const conninfo = withoutSecrets(last.voter.conninfo);
     return new CommandFailure(
       exitCodes.refused,
@@ -40,7 +40,7 @@ export function notOnStandby({ registry, nodes }: ClusterPoll, command: string):
     );
   }
   const why =
-    last?.look.kind === 'silent' ? `does not answer (${failureText(last.look.failure)})` : 'is a standby now';
+    last?.poll.kind === 'silent' ? `does not answer (${failureText(last.poll.failure)})` : 'is a standby now';
   return new CommandFailure(
     exitCodes.refused,
     `no master is reachable from this host: the last master, ${registry.master}, ${why}`,

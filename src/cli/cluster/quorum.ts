@@ -10,13 +10,13 @@ type Quorum = 'auto' | 'strict';
  */
 export function quorumOf(cluster: ClusterPoll, name: string | null): Quorum {
   if (cluster.registry.nodes.some(({ kind }) => kind === 'witness')) return 'strict';
-  const own = cluster.nodes.find(({ voter, look }) => voter.name === name && look.kind === 'answered');
+  const own = cluster.nodes.find(({ voter, poll }) => voter.name === name && poll.kind === 'answered');
   return (own === undefined ? cluster.nodes : [own]).some(isStrict) ? 'strict' : 'auto';
 }
 
 function isStrict(node: NodePoll): boolean {
-  const look = answered(node);
-  return (look?.workerSettings?.quorum ?? look?.keeperSettings['quorum']) === 'strict';
+  const poll = answered(node);
+  return (poll?.workerSettings?.quorum ?? poll?.keeperSettings['quorum']) === 'strict';
 }
 
 /** Returns null if all reachable nodes have the same mode. */

@@ -2,7 +2,7 @@
 
 import type pg from 'pg';
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
-import { keepsReadersOut } from '../../postgres/look.js';
+import { keepsReadersOut } from '../../postgres/poll.js';
 import type { Session } from '../connection/session.js';
 import { installHint } from '../connection/sql-failure.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';

@@ -4,7 +4,7 @@ import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { queryWithDeadline } from '../../postgres/connect.js';
-import { observeBy } from '../../postgres/look.js';
+import { observeBy } from '../../postgres/poll.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -134,7 +134,7 @@ async function observe(
 }
 
 /** Polls one server on an open session. */
-export async function lookAt(
+export async function pollServer(
   client: pg.Client,
   withRegistry: boolean,
   witness: WitnessKey | null,

@@ -38,8 +38,8 @@ export function warningsOf(
   if (!writable.some((node) => node.name === registry.master))
     for (const node of nodes)
       if (node.role === 'standby' && node.reachable) warnings.push(lastContactText(node, registry));
-  for (const { voter, look } of cluster.nodes)
-    if (voter.kind === 'witness' && look.kind === 'answered' && isForeign(registry, voter, look.observation))
+  for (const { voter, poll } of cluster.nodes)
+    if (voter.kind === 'witness' && poll.kind === 'answered' && isForeign(registry, voter, poll.observation))
       warnings.push(
         `a different server answers at the address of witness ${voter.name}: its vote does not count`,
       );

@@ -97,7 +97,7 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   if (options.yes !== true) await confirmUnchanged(outlook, options);
   const session = await connect(node.voter.conninfo);
   try {
-    await lendWord(session.client, {
+    await requestFailover(session.client, {
       pausedVersion: pauseOf(cluster.registry) === null ? null : cluster.registry.version,
       target,
       acceptLoss: options.acceptDataLoss === true,
@@ -166,7 +166,7 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
 export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
   const forecast: Forecast = forecastOf(cluster);
   const observation = answered(node)?.observation;
-  const gone = cluster.nodes.filter(({ look }) => look.kind === 'silent').map(({ voter }) => voter.name);
+  const gone = cluster.nodes.filter(({ poll }) => poll.kind === 'silent').map(({ voter }) => voter.name);
   const others = cluster.nodes.filter((other) => other !== node && other.voter.kind === 'node');
   const obstacles = forecast.obstacles.filter(
     (one) => one.blocks || (one.lasting && one.node === node.voter.name),
@@ -255,7 +255,7 @@ export interface FailoverRequest {
  * Holds the failover request, an advisory lock, until the target is master. The request ends with this
  * session.
  */
-export async function lendWord(client: pg.Client, request: FailoverRequest): Promise<void> {
+export async function requestFailover(client: pg.Client, request: FailoverRequest): Promise<void> {
   const { target, timeoutMs } = request;
   if (request.pausedVersion !== null) await overrulePause(client, request);
   const until = performance.now() + timeoutMs;

@@ -107,13 +107,13 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
  * may be restarted for a rewind when the pause ends.
  */
 async function isOver(session: Session): Promise<boolean> {
-  const look = async (of: Session) => {
+  const poll = async (of: Session) => {
     const cluster = await pollCluster(of);
     return cluster !== null && pauseOf(cluster.registry) === null;
   };
   try {
-    return await look(session);
+    return await poll(session);
   } catch {
-    return withSession(session.conninfo, look).catch(() => false);
+    return withSession(session.conninfo, poll).catch(() => false);
   }
 }

@@ -62,8 +62,8 @@ export function statusOf(cluster: ClusterPoll): ClusterStatus {
 
 function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | null): NodeStatus {
   const { voter } = node;
-  const look = answered(node);
-  const observation = look?.observation ?? null;
+  const poll = answered(node);
+  const observation = poll?.observation ?? null;
   const registered = cluster.registered.find((row) => row.name === voter.name);
   const state = shownState(cluster, node);
   const isWitness = voter.kind === 'witness';
@@ -72,8 +72,8 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     name: voter.name,
     address: addressOf(voter.conninfo),
     role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
-    state: isWitness && look !== null ? 'witness' : (state ?? 'unreachable'),
-    reachable: look !== null,
+    state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
+    reachable: poll !== null,
     is_nextmaster: registered?.is_nextmaster ?? false,
     is_sync: syncSetOf(cluster.registry).members.includes(voter.name),
     sync_state:
@@ -82,11 +82,11 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     lsn: observation === null || isWitness ? null : formatLsn(observation.replayed),
     lag_bytes: isWitness ? null : lagOf(node, master),
     since: registered?.state === state ? (registered?.since ?? null) : null,
-    lease: look?.voteHolder ?? null,
-    heard_of_master: isWitness || look === null ? null : lastContact(cluster.registry, look),
+    lease: poll?.voteHolder ?? null,
+    heard_of_master: isWitness || poll === null ? null : lastContact(cluster.registry, poll),
     worker: !isWitness && state !== null,
     disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
-    error: node.look.kind === 'silent' ? failureText(node.look.failure) : null,
+    error: node.poll.kind === 'silent' ? failureText(node.poll.failure) : null,
   };
 }
 
@@ -112,7 +112,7 @@ function lastContact(registry: Registry, { observation, replayedAgeMs }: Answere
 /** For an unreachable server, ignores a worker state that implies a running server (standby:*, master:*). */
 function shownState(cluster: ClusterPoll, node: NodePoll): string | null {
   const state = workerStateOf(cluster, node.voter.name);
-  if (node.look.kind === 'answered' || state === null || !/^(standby|master):/.test(state)) return state;
+  if (node.poll.kind === 'answered' || state === null || !/^(standby|master):/.test(state)) return state;
   return null;
 }
 

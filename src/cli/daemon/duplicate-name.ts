@@ -27,7 +27,7 @@ interface Identity {
 }
 
 /** Null if the server does not answer or the query fails. */
-async function asked<T>(conninfo: string, look: (client: pg.Client) => Promise<T>): Promise<T | null> {
+async function asked<T>(conninfo: string, poll: (client: pg.Client) => Promise<T>): Promise<T | null> {
   try {
     return await withClient(
       conninfo,
@@ -36,7 +36,7 @@ async function asked<T>(conninfo: string, look: (client: pg.Client) => Promise<T
         connectTimeoutMs: boundMs,
       },
       async (client) => {
-        return await look(client);
+        return await poll(client);
       },
     );
   } catch {

@@ -8,7 +8,7 @@ import { untilFinished } from '../commands/switchover/switchover.js';
 /** Includes the preceding checkpoint, which may take long. systemd waits 90 s by default. */
 const boundMs = 80_000;
 const connectMs = 5000;
-const lookMs = 50;
+const pollMs = 50;
 
 /** Never rejects, because the worker must stop whatever the outcome. */
 export async function handOver(
@@ -31,7 +31,7 @@ export async function handOver(
     log(`handover: ${request?.state ?? 'not finished'}${request === null ? '' : `, ${request.reason}`}`);
     // Wait until the local server is a standby. No other worker would bring it back.
     while (request?.state === 'done' && state() !== 'standby:connected' && performance.now() < until)
-      await delay(lookMs);
+      await delay(pollMs);
   } catch (error) {
     log(`not handed over: ${messageOf(error)}`);
   }

@@ -11,7 +11,7 @@ import { KeptSession } from '../../postgres/kept-session.js';
 import { rehearseEpoch } from '../../postgres/rehearsal.js';
 import { type InstalledSchema, judgeSchema } from '../../postgres/schema-version.js';
 import { describeAction, reconcileSlots, type SlotReport } from '../../postgres/slots.js';
-import { eventBatch, lookAfter } from '../../postgres/upkeep.js';
+import { eventBatch, runUpkeep } from '../../postgres/upkeep.js';
 import { nameThatShows } from '../../postgres/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
 import type { Settings } from '../../settings/settings.js';
@@ -119,7 +119,7 @@ export class WorkerUpkeep {
       const { eventRetentionMs, nodeName, manageSlots } = settings;
       const isMaster = this.#view.hasRole && this.#view.state.startsWith('master:');
       const tidies = isMaster && eventRetentionMs > 0 && performance.now() >= this.#retentionAt;
-      const found = await lookAfter(
+      const found = await runUpkeep(
         client,
         tidies ? eventRetentionMs : null,
         nameThatShows(settings),

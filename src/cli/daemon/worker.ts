@@ -160,7 +160,7 @@ class Daemon {
           leaseTtlMs: () => this.#settings.leaseTtlMs,
           connectTimeoutMs: deadlineMs,
           startupTimeoutMs: () => startupPolls * deadlineMs(),
-          endsWithinRecord: (look) => walTail.endsWithinRecord(look),
+          endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
         },
         emit,
       ),

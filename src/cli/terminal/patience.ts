@@ -12,11 +12,11 @@ export interface Patience {
 export async function whileItGetsOn<T>(
   { progress, timeoutMs }: Patience,
   pollMs: number,
-  look: () => Promise<T | null>,
+  poll: () => Promise<T | null>,
 ): Promise<T | null> {
   let until = performance.now() + timeoutMs;
   for (let seen = progress(); ; ) {
-    const found = await look();
+    const found = await poll();
     if (found !== null) return found;
     const now = progress();
     if (now !== seen) until = performance.now() + timeoutMs;

@@ -260,10 +260,10 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
   const pending = [...suspicion.answers].some(
     ([peer, answer]) => answer === 'pending' && !lostItToo(k, suspicion, peer),
   );
-  const looked = seenSince(ownLink(k), suspicion.since);
+  const isPolled = seenSince(ownLink(k), suspicion.since);
   if (pending && !suspicion.peersAsked && due(k, turn, suspicion.since + pollFirstMs))
     askToPoll(k, turn, suspicion);
-  if ((pending || !looked) && !late) return 'pending';
+  if ((pending || !isPolled) && !late) return 'pending';
   if (!suspicion.fast && !late) return 'pending';
   return 'gone';
 }

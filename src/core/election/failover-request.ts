@@ -21,8 +21,8 @@ const validMs = 2500;
 /** Polls for a failover request while there is no master. Returns true if it has started an election. */
 export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boolean {
   readFailoverRequest(k, turn);
-  const { failoverRequest: word, registry } = k;
-  if (word === null || k.now - word.heardAt > validMs || registry === null || k.now < suspectAfter)
+  const { failoverRequest: request, registry } = k;
+  if (request === null || k.now - request.heardAt > validMs || registry === null || k.now < suspectAfter)
     return false;
   const here = votersOf(k).filter((voter) => isHere(k, voter));
   const acceptLoss = isLossAccepted(k);
@@ -59,10 +59,10 @@ export function outdateLoss(k: Keeper, turn: Turn): void {
 
 /** Like `outdateLoss`, for an unreachable master that has sent to a WAL receiver since the request. */
 export function outdateLossByHearing(k: Keeper, arrived: Arrived): void {
-  const word = k.failoverRequest;
-  if (word?.acceptLoss !== true || masterLink(k)?.session === 'open') return;
+  const request = k.failoverRequest;
+  if (request?.acceptLoss !== true || masterLink(k)?.session === 'open') return;
   const heardAt = masterHeardAt(k, arrived);
-  if (heardAt > word.since) k.isLossOutdated = true;
+  if (heardAt > request.since) k.isLossOutdated = true;
 }
 
 function readFailoverRequest(k: Keeper, turn: Turn): void {
@@ -70,7 +70,7 @@ function readFailoverRequest(k: Keeper, turn: Turn): void {
   if (
     due(k, turn, k.failoverRequestAskedAt + readEveryMs) &&
     isIdle(own) &&
-    send(k, turn, own, { kind: 'read-word' })
+    send(k, turn, own, { kind: 'read-failover-request' })
   )
     k.failoverRequestAskedAt = k.now;
 }
@@ -115,7 +115,7 @@ export function forgetForced(k: Keeper): void {
 }
 
 export function ingestFailoverRequest(k: Keeper, { answer, voter }: Arrived): void {
-  if (answer.kind !== 'word' || voter !== k.settings.name) return;
+  if (answer.kind !== 'failover-request' || voter !== k.settings.name) return;
   const since = k.failoverRequest?.acceptLoss === answer.acceptLoss ? k.failoverRequest.since : k.now;
   k.failoverRequest =
     answer.acceptLoss === null ? null : { acceptLoss: answer.acceptLoss, heardAt: k.now, since };

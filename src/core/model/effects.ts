@@ -73,7 +73,7 @@ export type Command =
   | { readonly kind: 'find-wal'; readonly from: Lsn }
   | { readonly kind: 'read-wish' }
   /** Reads whether an operator has sent this node a failover request. */
-  | { readonly kind: 'read-word' }
+  | { readonly kind: 'read-failover-request' }
   /** Updates the state of an open request. `target` is the node that the worker has chosen. */
   | {
       readonly kind: 'write-request';

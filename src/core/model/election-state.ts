@@ -26,7 +26,7 @@ export type ElectionStep =
   | 'stopped'
   | 'own receiver ended'
   | 'own resumed'
-  | 'word'
+  | 'failover-request'
   | 'hold'
   | 'without hold'
   | 'end-sessions'

@@ -24,7 +24,7 @@ export type Answer =
   | { readonly kind: 'written'; readonly lsn: Lsn; readonly registry: Registry }
   | { readonly kind: 'wal-found'; readonly isThere: boolean }
   /** Null = there is no failover request. */
-  | { readonly kind: 'word'; readonly acceptLoss: boolean | null }
+  | { readonly kind: 'failover-request'; readonly acceptLoss: boolean | null }
   /**
    * `file`: synchronous_standby_names in the user's configuration files; null = not set there. `readable` is
    * false if the files contain an error, so that PostgreSQL would apply none of them.

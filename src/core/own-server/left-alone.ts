@@ -4,7 +4,7 @@ import { due, note, type Turn } from '../links/turn.js';
 import { handoverIn, isInMaintenance } from '../model/plan.js';
 import type { Keeper, Role } from '../model/state.js';
 
-const lookAgainMs = 500;
+const pollAgainMs = 500;
 
 /** Null = the worker may start the server. */
 export function whyNotStarted(k: Keeper): string | null {
@@ -18,6 +18,6 @@ export function leaveAlone(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'd
   if (role.saidLeft !== true)
     note(k, turn, 'server-left-alone', { what: 'down', why: whyNotStarted(k) ?? '-' });
   role.saidLeft = true;
-  if (role.server === 'unknown') role.retryAt = k.now + lookAgainMs;
-  else due(k, turn, k.now + lookAgainMs);
+  if (role.server === 'unknown') role.retryAt = k.now + pollAgainMs;
+  else due(k, turn, k.now + pollAgainMs);
 }

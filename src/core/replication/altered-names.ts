@@ -75,8 +75,8 @@ function mayKeepPromise(k: Keeper, names: readonly string[]): boolean {
  * Checks a value that this worker found. An operator may have set it while the worker or the server was down.
  */
 function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
-  const looks = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs ?? []);
-  const ofEpoch = looks
+  const polls = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs ?? []);
+  const ofEpoch = polls
     .flatMap(({ registry }) => registry ?? [])
     .filter((row) => row.epoch === k.registry?.epoch);
   const isLast = (row: Registry | null) => row?.version === k.registry?.version;
@@ -84,7 +84,7 @@ function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
   // The promise of a cluster state that is unreachable or not yet replayed is unknown. And no value but the
   // commit hold keeps the promise of an earlier epoch (I8).
   const isUnknown =
-    looks.length < votersOf(k).length || looks.some((look) => !isLast(look.registry) && !isSettled(look));
+    polls.length < votersOf(k).length || polls.some((poll) => !isLast(poll.registry) && !isSettled(poll));
   if (isUnknown || (ofEpoch.length < neededVotes(k) && meetsSync(k))) return obs.names !== holdNames;
   return ofEpoch.some((row) => !asksEnough(obs, row.syncNeeded, row.syncMembers));
 }

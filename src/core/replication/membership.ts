@@ -204,13 +204,13 @@ function withoutPlan(voter: Voter): Voter {
  */
 function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   const wished = m.wishedMembers;
-  const heirs = successorsOf(k, m, registry);
+  const successors = successorsOf(k, m, registry);
   const aliveSince = k.now - failoverTimeMs(k.settings);
   const next =
-    heirs.names.find((name) => (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > aliveSince) ?? null;
-  if (m.flagsSent !== '' && m.flagsSent === heirs.told && heirs.next === next) return;
-  const key = JSON.stringify([next, wished, [...heirs.names].sort()]);
-  m.successors = { ...heirs, next, told: key };
+    successors.names.find((name) => (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > aliveSince) ?? null;
+  if (m.flagsSent !== '' && m.flagsSent === successors.told && successors.next === next) return;
+  const key = JSON.stringify([next, wished, [...successors.names].sort()]);
+  m.successors = { ...successors, next, told: key };
   if (key === m.flagsSent) return;
   if (!send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster: next, syncNames: wished })) return;
   m.flagsSent = key;

@@ -39,10 +39,10 @@ export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Obser
     return false;
   }
   role.deadEndSince ??= k.now;
-  const looks = link === undefined ? [ownLink(k)] : [ownLink(k), link];
-  for (const each of looks) observe(k, turn, each, deadEndMs / 3);
+  const links = link === undefined ? [ownLink(k)] : [ownLink(k), link];
+  for (const each of links) observe(k, turn, each, deadEndMs / 3);
   const until = role.deadEndSince + deadEndMs;
-  return due(k, turn, until) && looks.every((each) => each.session !== 'open' || each.obsAt >= until);
+  return due(k, turn, until) && links.every((each) => each.session !== 'open' || each.obsAt >= until);
 }
 
 export function leaveDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation): void {

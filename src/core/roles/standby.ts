@@ -72,8 +72,8 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     if (heedOperator(k, turn, role.suspectAfter)) return;
     const yieldsTo = yieldsUntil(k);
     // This may be the new master's only standby, so poll for the new cluster state instead of waiting for it.
-    const heir = Number.isFinite(yieldsTo) ? linkOf(k, handoverIn(k.registry)?.target ?? '') : undefined;
-    if (heir !== undefined) observe(k, turn, heir, successorPollMs);
+    const successor = Number.isFinite(yieldsTo) ? linkOf(k, handoverIn(k.registry)?.target ?? '') : undefined;
+    if (successor !== undefined) observe(k, turn, successor, successorPollMs);
     const since = Math.max(role.suspectAfter, own.obsAt, yieldsTo);
     if (ownPriority(k) > 0 && !isOutOfTurn(k, obs) && due(k, turn, since))
       startElection(k, turn, 'failover', null, k.now);

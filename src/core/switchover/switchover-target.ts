@@ -15,7 +15,7 @@ import { type SwitchoverFacts, streamOf, switchoverProblem } from './switchover-
 
 /** The master asks for a missing vote at least every half second. */
 const voteSlackMs = 1000;
-const lookAgainMs = 100;
+const pollAgainMs = 100;
 /**
  * A WAL receiver that ended (to switch slots, say) restarts within wal_retrieve_retry_interval, 5 s by
  * default.
@@ -49,7 +49,7 @@ export function judgeRequest(
   const nodes = registry.nodes.filter(({ kind, name }) => kind === 'node' && name !== k.settings.name);
   const asked = request.target === null ? nodes : nodes.filter(({ name }) => name === request.target);
   const names = asked.map(({ name }) => name);
-  if (!looked(k, turn, since, names) && !late) return { kind: 'wait' };
+  if (!arePolled(k, turn, since, names) && !late) return { kind: 'wait' };
   const judged = names.map((name) => ({ name, problem: problemOf(k, registry, obs, name) }));
   const able = judged.filter(({ problem }) => problem === null).map(({ name }) => name);
   const target = best(k, registry, able);
@@ -83,7 +83,7 @@ function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
     if (link?.session !== 'open' || link.vote !== null || !link.obs) return false;
     return link.obs.birthAgeMs + (k.now - link.obsAt) < k.settings.leaseTtlMs + voteSlackMs;
   });
-  if (young) wake(k, turn, k.now + lookAgainMs);
+  if (young) wake(k, turn, k.now + pollAgainMs);
   return young;
 }
 
@@ -104,12 +104,12 @@ function isStreamOnItsWay(
   if (standbys.every((name) => streamOf(obs, name) !== undefined) || due(k, turn, since + streamPatienceMs))
     return false;
   for (const link of [ownLink(k), ...standbys.map((name) => linkOf(k, name))])
-    if (link !== undefined) observe(k, turn, link, lookAgainMs);
+    if (link !== undefined) observe(k, turn, link, pollAgainMs);
   return true;
 }
 
 /** True when every connected node in `names` has been polled since `since`. Polls those that have not. */
-export function looked(k: Keeper, turn: Turn, since: number, names: readonly string[]): boolean {
+export function arePolled(k: Keeper, turn: Turn, since: number, names: readonly string[]): boolean {
   let all = true;
   for (const name of names) {
     const link = linkOf(k, name);

@@ -18,7 +18,7 @@ import { isEstablished } from '../replication/established.js';
 import { namesPools, pausePools, resumePools } from './pools.js';
 import { streamOf } from './switchover-checks.js';
 import { enterHandover } from './switchover-stop.js';
-import { hurry, isAtRest, judgeRequest, looked, problemOf, whoIsLate } from './switchover-target.js';
+import { hurry, isAtRest, judgeRequest, arePolled, problemOf, whoIsLate } from './switchover-target.js';
 
 /** How long a request waits for other changes to end, and for the polls that it is judged by. */
 const checkBoundMs = 10_000;
@@ -221,7 +221,7 @@ function decideMark(
     fail(k, turn, h, 'another change of the cluster state has not finished');
     return false;
   }
-  if (m.change !== null || m.pending !== null || !looked(k, turn, h.since, [target])) return false;
+  if (m.change !== null || m.pending !== null || !arePolled(k, turn, h.since, [target])) return false;
   if (!seenSince(ownLink(k), h.since)) {
     observe(k, turn, ownLink(k), 0);
     return false;

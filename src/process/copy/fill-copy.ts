@@ -45,8 +45,8 @@ async function baseBackup(options: FillOptions, folder: string, access: ProgramA
   });
   if (signal?.aborted === true) throw new Error('the copy was interrupted');
   if (!result.ok) {
-    const words = { ...result, output: withoutProgress(result.output) };
-    throw new Error(describeFailure('pg_basebackup', words, null));
+    const shown = { ...result, output: withoutProgress(result.output) };
+    throw new Error(describeFailure('pg_basebackup', shown, null));
   }
 }
 

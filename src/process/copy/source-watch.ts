@@ -22,13 +22,13 @@ function watchSource(source: string, silentMs: number): SourceWatch {
   let answeredAt = performance.now();
   let timer: NodeJS.Timeout | null = null;
   let ended = false;
-  const look = async () => {
+  const poll = async () => {
     if (await answers(source)) answeredAt = performance.now();
     if (ended) return;
     if (performance.now() - answeredAt >= silentMs) controller.abort();
-    else timer = setTimeout(() => void look(), Math.min(pauseMs, silentMs / 5));
+    else timer = setTimeout(() => void poll(), Math.min(pauseMs, silentMs / 5));
   };
-  timer = setTimeout(() => void look(), Math.min(pauseMs, silentMs / 5));
+  timer = setTimeout(() => void poll(), Math.min(pauseMs, silentMs / 5));
   return {
     signal: controller.signal,
     end: () => {

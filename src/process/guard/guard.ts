@@ -17,7 +17,7 @@ import { killServer, serverProcesses } from '../processes.js';
 import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.js';
 
 /** The deadline is checked this often, because a timer fires late after the host was suspended. */
-const lookMs = 1000;
+const pollMs = 1000;
 const endBoundMs = 10_000;
 const signalBoundMs = 100;
 const markTries = 600;
@@ -69,12 +69,12 @@ class ServerGuard {
 
   listen(): void {
     this.#server.once('error', () => this.#leave());
-    this.#server.listen(this.#meeting.socket, () => this.#look());
+    this.#server.listen(this.#meeting.socket, () => this.#poll());
   }
 
   leaveWithServer(): void {
     this.#leavesWithServer = true;
-    this.#look();
+    this.#poll();
   }
 
   read(source: Source): void {
@@ -82,14 +82,14 @@ class ServerGuard {
     source.on('error', () => undefined);
     source.once('close', () => {
       this.#sources.delete(source);
-      this.#look();
+      this.#poll();
     });
     createInterface({ input: source }).on('line', (line) => {
       const order = decodeOrder(line, this.#meeting.secret);
       if (order === null) return;
       this.#order = this.#earlier(order);
       this.#hold();
-      this.#look();
+      this.#poll();
     });
   }
 
@@ -116,7 +116,7 @@ class ServerGuard {
     }
   }
 
-  #look(): void {
+  #poll(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
     if (this.#ending) return;
@@ -129,7 +129,7 @@ class ServerGuard {
     if (this.#leavesWithServer && this.#isServerGone()) return this.#leave();
     const leftMs = Number(this.#order.atNs - process.hrtime.bigint()) / 1e6;
     if (leftMs <= 0) void this.#endServer(this.#order.syncWished, Math.round(-leftMs));
-    else this.#timer = setTimeout(() => this.#look(), Math.min(lookMs, Math.ceil(leftMs)));
+    else this.#timer = setTimeout(() => this.#poll(), Math.min(pollMs, Math.ceil(leftMs)));
   }
 
   #path(): string {
@@ -175,7 +175,7 @@ class ServerGuard {
       isMarked = marked();
     };
     if (!(await disk.responds('data', markBoundMs))) await markAfterThaw(disk, mark);
-    for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(lookMs);
+    for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(pollMs);
     log('guard-ended-server', 'the server was killed; it can restart only as a standby');
     this.#leave();
   }
@@ -185,7 +185,7 @@ class ServerGuard {
     try {
       return await end();
     } catch {
-      await delay(lookMs);
+      await delay(pollMs);
       return false;
     }
   }

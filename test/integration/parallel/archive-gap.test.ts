@@ -104,7 +104,7 @@ describe('the WAL archive across failovers', { concurrency: false }, () => {
       replaceFile(join(backup.dataDirectory, name), '');
     await backup.start();
     await until('recovery has reached its target', async () => {
-      return (await backup.look('select where pg_is_wal_replay_paused()')).length > 0;
+      return (await backup.poll('select where pg_is_wal_replay_paused()')).length > 0;
     });
     await three.assertNothingLost({ ...master, server: backup });
     assert.deepEqual(await backup.query(`select to_regclass('only_here') as found`), [{ found: null }]);

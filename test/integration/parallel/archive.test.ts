@@ -56,7 +56,7 @@ describe('a shared WAL archive', { concurrency: false }, () => {
 
     await away.server.start();
     const reached = async (condition: string) =>
-      (await away.server.look(`select where ${condition}`)).length > 0;
+      (await away.server.poll(`select where ${condition}`)).length > 0;
     const [{ at } = assert.fail()] = await next.server.query<{ at: string }>(
       'select pg_current_wal_lsn()::text as at',
     );

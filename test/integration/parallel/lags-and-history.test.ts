@@ -4,7 +4,7 @@ import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterStatus } from '../../../src/cli/cluster/cluster-status.js';
 import { KeptSession } from '../../../src/postgres/kept-session.js';
-import { eventBatch, lookAfter } from '../../../src/postgres/upkeep.js';
+import { eventBatch, runUpkeep } from '../../../src/postgres/upkeep.js';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { byHand } from '../../support/by-hand.js';
@@ -112,7 +112,7 @@ describe('lags and history', { concurrency: false }, () => {
       session.run(
         server.conninfo(keeperRole),
         3000,
-        async (client) => (await lookAfter(client, retentionMs, 'upkeep', 3000)).deletedEvents,
+        async (client) => (await runUpkeep(client, retentionMs, 'upkeep', 3000)).deletedEvents,
       );
     assert.equal(await deletes(master, null), 0);
     assert.equal(await deletes(standby, 30 * 86_400_000), 0);

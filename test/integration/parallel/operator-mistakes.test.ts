@@ -141,7 +141,7 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
       await old.server.restart();
       for (const { name, server } of standbys)
         await until(`replay pauses on ${name}`, async () => {
-          const [row] = await server.look<{ paused: boolean }>('select pg_is_wal_replay_paused() as paused');
+          const [row] = await server.poll<{ paused: boolean }>('select pg_is_wal_replay_paused() as paused');
           return row?.paused;
         });
       await three.untilWriting();

@@ -32,11 +32,11 @@ describe('polling a server', { concurrency: false }, () => {
     const stranger = new pg.Client({ host, port, user: 'stranger', database: 'template1' });
     await stranger.connect();
     try {
-      const readRequest = async () => runCommand(session, { kind: 'read-word' }, 5000);
+      const readRequest = async () => runCommand(session, { kind: 'read-failover-request' }, 5000);
       await stranger.query('select pg_advisory_lock($1, $2)', [operatorLockClass, operatorLock.acceptLoss]);
-      assert.deepEqual(await readRequest(), { kind: 'word', acceptLoss: null });
+      assert.deepEqual(await readRequest(), { kind: 'failover-request', acceptLoss: null });
       await servers.master.query('grant execute on function pgkeeper.failover_here(boolean) to stranger');
-      assert.deepEqual(await readRequest(), { kind: 'word', acceptLoss: true });
+      assert.deepEqual(await readRequest(), { kind: 'failover-request', acceptLoss: true });
     } finally {
       await Promise.all([stranger.end(), session.client.end()]);
     }

@@ -7,7 +7,7 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { lendWord } from '../../../src/cli/commands/failover.js';
+import { requestFailover } from '../../../src/cli/commands/failover.js';
 import { resumeLockClass } from '../../../src/postgres/operator-lock.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
@@ -213,7 +213,7 @@ test('a promotion terminates busy clients, but not idle ones or the operator who
 
 test('a failover request does not end a pause that is newer than the cluster state the operator saw (I29)', async () => {
   const request = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
-  await assert.rejects(lendWord(await clientOf('n2'), request), /has changed meanwhile/);
+  await assert.rejects(requestFailover(await clientOf('n2'), request), /has changed meanwhile/);
   assert.equal(await lockCount('n2'), 0);
 });
 

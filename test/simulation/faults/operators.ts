@@ -191,9 +191,9 @@ function requestFailover({ world }: Cluster, { server, settings }: Host): void {
   // Skip a node with priority 0: it would need a new failover request each time it is fenced.
   if (server.life !== 'up' || server.writable || settings.priority === 0) return;
   world.say('operator', `failover on ${server.name}`);
-  server.operatorWord = false;
+  server.failoverRequest = false;
   world.after(failoverRequestMs, () => {
-    server.operatorWord = null;
+    server.failoverRequest = null;
   });
 }
 

@@ -108,8 +108,8 @@ export function* runCommand(session: Session, command: Command, context: Backend
       return yield* write(session, context, (row) => ({ ...row, voters: command.voters }));
     case 'write-flags':
       return yield* writeFlags(session, context, command.nextMaster, command.syncNames);
-    case 'read-word':
-      return { kind: 'word', acceptLoss: server.operatorWord };
+    case 'read-failover-request':
+      return { kind: 'failover-request', acceptLoss: server.failoverRequest };
     case 'write-request':
       return yield* write(session, context, (row) => withRequest(row, command));
     case 'end-pause':

@@ -94,7 +94,7 @@ export class Server extends Execution {
   replayDelayMs = 0;
   connectionsFull = false;
   /** An open failover request on this server: whether it accepts data loss. Null if there is none. */
-  operatorWord: boolean | null = null;
+  failoverRequest: boolean | null = null;
   /** A WAL receiver that is refused because of its position shows as streaming for a moment. */
   seemsToStream = false;
   /** pg_keeper.node_name, if it differs from the host name. */

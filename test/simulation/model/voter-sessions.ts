@@ -4,7 +4,7 @@ import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
 import { fencedStates, pollDeadlineMs, startupPolls } from '../../../src/core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../../src/ports.js';
-import { withMemory } from '../../../src/postgres/look.js';
+import { withMemory } from '../../../src/postgres/poll.js';
 import { changesElsewhere, sendApart } from '../mutations/late-statements.js';
 import { answerAtOnce, runCommand } from './backend.js';
 import { StatementFailure } from './committing.js';

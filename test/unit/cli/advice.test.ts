@@ -14,7 +14,7 @@ import { sqlFailure } from '../../../src/cli/connection/sql-failure.js';
 import { asCommandAdvice } from '../../../src/cli/terminal/command-advice.js';
 import { CommandFailure } from '../../../src/cli/terminal/exit-codes.js';
 import { Refusals } from '../../../src/cli/terminal/refusals.js';
-import { clusterOf, gone, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, gone, voterOf } from '../../support/cluster-polls.js';
 
 const translations: readonly (readonly [sql: string, advice: string])[] = [
   ["first: SELECT pgkeeper.del_node('n2');", 'first: pgkeeper del-node n2'],
@@ -155,7 +155,7 @@ test('failed preconditions are reported together; a usage error decides the exit
 
 test('before work on a node, the missing votes and the remaining majority are reported', () => {
   assert.equal(missingVotes(clusterOf(), 'n2'), null);
-  const unheld = clusterOf({ n3: { look: { voteHolder: null } } });
+  const unheld = clusterOf({ n3: { poll: { voteHolder: null } } });
   assert.match(
     missingVotes(unheld, 'n2') ?? '',
     /^n1 holds 2 of 3 votes \(missing: n3\); without n2 only 1 would be left and 2 are needed, so the master could not/,
@@ -163,11 +163,11 @@ test('before work on a node, the missing votes and the remaining majority are re
   assert.equal(missingVotes(unheld, 'n3'), null, 'without it nothing more is lost');
   const twoVoters = [voterOf('n1', 1), voterOf('n2', 2)];
   const stopped = clusterOf(
-    { n1: { look: { voteHolder: null } }, n2: { look: { voteHolder: null } } },
+    { n1: { poll: { voteHolder: null } }, n2: { poll: { voteHolder: null } } },
     { voters: twoVoters },
   );
   assert.match(missingVotes(stopped, 'n3') ?? '', /without n3 only 0 would be left/, 'it has no vote yet');
-  const two = clusterOf({ n2: { look: { voteHolder: null } }, n3: { failure: gone } });
+  const two = clusterOf({ n2: { poll: { voteHolder: null } }, n3: { failure: gone } });
   assert.match(
     missingVotes(two, 'n3') ?? '',
     /holds 1 of 3 votes \(missing: n2, n3\); without n3 only 1 would/,

@@ -7,7 +7,7 @@ import { findingsOfAgreement, ownWorkerFindings } from '../../../src/cli/command
 import { nameThatShows, type ShownSettings, shownSettingsOf } from '../../../src/postgres/worker-settings.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
-import { clusterOf, factsOfServer } from '../../support/cluster-looks.js';
+import { clusterOf, factsOfServer } from '../../support/cluster-polls.js';
 
 const usual: ShownSettings = {
   keepaliveTimeMs: 5000,
@@ -37,7 +37,7 @@ test('a worker publishes its settings; truncated text and older releases give no
 
 test('the failover timeout of the worker counts, not that of its server', () => {
   const short = { ...usual, keepaliveTimeMs: 1000, leaseTtlMs: 2000 };
-  const cluster = clusterOf({ n2: { look: { workerSettings: short } } });
+  const cluster = clusterOf({ n2: { poll: { workerSettings: short } } });
   const [found] = findingsOfAgreement(cluster, []);
   assert.equal(found?.level, 'problem');
   assert.match(found?.text ?? '', /lease_ttl is 10s on n1, but the failover timeout \(.*\) is only 3s on n2/);
@@ -49,15 +49,15 @@ test('a worker whose settings differ from those of `check` is reported', () => {
   const values = mergeEntries([[{ name: 'node_name', text: 'n2', source: { kind: 'session' } }]]);
   const { settings } = judge(values, { ownConninfo: '', dataDirectory: null });
   const reported = (workerSettings: ShownSettings | null) =>
-    ownWorkerFindings({ settings }, clusterOf({ n2: { look: { workerSettings } } }));
+    ownWorkerFindings({ settings }, clusterOf({ n2: { poll: { workerSettings } } }));
   assert.deepEqual(reported(usual), []);
   assert.deepEqual(reported(null), []);
   assert.match(reported({ ...usual, priority: 0 })[0]?.text ?? '', /: priority 0 \(not 100\)$/);
 });
 
 test('a server setting that the worker has rejected stays a problem', () => {
-  const look = { workerSettings: usual, keeperSettings: { lease_ttl: '1h' } };
-  const [found] = findingsOfAgreement(clusterOf({ n2: { look } }), []);
+  const poll = { workerSettings: usual, keeperSettings: { lease_ttl: '1h' } };
+  const [found] = findingsOfAgreement(clusterOf({ n2: { poll } }), []);
   assert.match(found?.text ?? '', /1h must be shorter/);
 });
 
@@ -79,7 +79,7 @@ test('another spelling, a list without the node itself and an empty setting are 
 });
 
 test('differing PgBouncer lists are a warning that shows no password', () => {
-  const names = (pgbouncer: string) => ({ look: { keeperSettings: { pgbouncer } } });
+  const names = (pgbouncer: string) => ({ poll: { keeperSettings: { pgbouncer } } });
   const one = 'host=10.0.0.5 port=6432 user=pgkeeper password=secret';
   const two = 'host=10.0.0.6 port=6432 user=pgkeeper';
   const say = (...texts: readonly string[]) =>

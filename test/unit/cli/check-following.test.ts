@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { forecastOf } from '../../../src/cli/cluster/forecast.js';
 import { judgeFollowing, type Refusal } from '../../../src/cli/commands/check/following.js';
 import { linesOf, withRefusals } from '../../../src/cli/commands/explain.js';
-import { clusterOf } from '../../support/cluster-looks.js';
+import { clusterOf } from '../../support/cluster-polls.js';
 
 const refusal: Refusal = {
   from: 'n3',

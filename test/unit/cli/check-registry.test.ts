@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RegisteredNode } from '../../../src/cli/cluster/server-poll.js';
 import { findingsOfCluster } from '../../../src/cli/commands/check/cluster.js';
-import { clusterOf } from '../../support/cluster-looks.js';
+import { clusterOf } from '../../support/cluster-polls.js';
 
 /** The texts and fixes of the registry findings when node_info has these rows. */
 function foundIn(change: (rows: readonly RegisteredNode[]) => readonly RegisteredNode[]) {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { syncFindings } from '../../../src/cli/commands/check/sync.js';
 import type { Registry } from '../../../src/core/model/types.js';
 import { holdNames } from '../../../src/core/model/types.js';
-import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-polls.js';
 
 function found(of: Partial<Registry>, changes: Readonly<Record<string, NodeChanges>> = {}): string {
   const lines = syncFindings(clusterOf(changes, of));
@@ -55,7 +55,7 @@ test('passwords and the network are blamed for held commits only when no cause i
   assert.match(found({}, { n1 }), /password, pg_hba\.conf, network/);
   for (const [n2, cause] of [
     [
-      { look: { obstacleFacts: { ...noObstacles, applyDelayMs: 60_000 } } },
+      { poll: { obstacleFacts: { ...noObstacles, applyDelayMs: 60_000 } } },
       /n2 has recovery_min_apply_delay/,
     ],
     [{ failure: gone }, /n2 \(.*\) cannot be reached/],

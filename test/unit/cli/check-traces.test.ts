@@ -8,7 +8,7 @@ import type { Finding } from '../../../src/cli/cluster/finding.js';
 import { commitFindings } from '../../../src/cli/commands/check/commits.js';
 import { slotFindings } from '../../../src/cli/commands/check/slots.js';
 import { traceFindings } from '../../../src/cli/commands/check/traces.js';
-import { clusterOf, factsOfServer, goodSettings, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, factsOfServer, goodSettings, voterOf } from '../../support/cluster-polls.js';
 
 const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };
 const reported = (found: readonly Finding[]) =>
@@ -38,7 +38,7 @@ test('track_activities = off is a warning with sync off', () => {
 });
 
 test('a standby without slots is a warning if commits wait for two standbys', () => {
-  const slotless = { n2: { look: { keeperSettings: { manage_slots: 'off' } } } };
+  const slotless = { n2: { poll: { keeperSettings: { manage_slots: 'off' } } } };
   const found = (syncWished: number) =>
     reported(slotFindings(clusterOf(slotless, { syncWished }), [factsOfServer('n2')]));
   assert.match(found(2), /^warning n2: manage_slots is off, .* counts twice/);

@@ -9,7 +9,7 @@ import { type Report, reportLines, settingRows } from '../../../src/cli/commands
 import { findingsOfServer } from '../../../src/cli/commands/check/server.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
-import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../../support/cluster-polls.js';
 
 const context: ServerContext = {
   programVersion: '0.1.0',
@@ -274,14 +274,14 @@ test('a server that refuses the password is not reported as down', () => {
 });
 
 test('the longest lease_ttl must be shorter than the shortest failover timeout', () => {
-  const slow = { look: { keeperSettings: { keepalive_time: '20s' } } };
+  const slow = { poll: { keeperSettings: { keepalive_time: '20s' } } };
   const found = across(clusterOf({ n2: slow })).find((one) => one.topic === 'lease_ttl');
   assert.equal(found?.level, 'problem');
   assert.match(found?.text ?? '', /40s on n2.*15s on n1/);
 });
 
 test('an invalid setting on one node is a problem of that node', () => {
-  const found = across(clusterOf({ n3: { look: { keeperSettings: { lease_ttl: '1h' } } } }));
+  const found = across(clusterOf({ n3: { poll: { keeperSettings: { lease_ttl: '1h' } } } }));
   assert.equal(only(found).node, 'n3');
   assert.match(only(found).text, /1h must be shorter/);
 });
@@ -294,8 +294,8 @@ test('a server registered under another name than its own is a problem', () => {
 });
 
 test('a clock offset is a warning, unless the round trip time explains it', () => {
-  assert.equal(only(across(clusterOf({ n2: { look: { clockOffsetMs: 5000 } } }))).level, 'warning');
-  assert.deepEqual(across(clusterOf({ n2: { look: { clockOffsetMs: 1400, roundTripMs: 1000 } } })), []);
+  assert.equal(only(across(clusterOf({ n2: { poll: { clockOffsetMs: 5000 } } }))).level, 'warning');
+  assert.deepEqual(across(clusterOf({ n2: { poll: { clockOffsetMs: 1400, roundTripMs: 1000 } } })), []);
 });
 
 test('no worker beside a server is a problem', () => {
@@ -308,7 +308,7 @@ test('two nodes without a witness: a warning, and with quorum = strict a problem
   const of = { voters: pair, nodes: pair, syncMembers: ['n2'] };
   const facts = allFacts.slice(0, 2);
   assert.equal(across(clusterOf({}, of), facts, []).find((one) => one.topic === 'quorum')?.level, 'warning');
-  const strict = { look: { keeperSettings: { quorum: 'strict' } } };
+  const strict = { poll: { keeperSettings: { quorum: 'strict' } } };
   const found = across(clusterOf({ n1: strict, n2: strict }, of), facts, []);
   assert.equal(found.find((one) => one.topic === 'quorum')?.level, 'problem');
   const mixed = across(clusterOf({ n1: strict }, of), facts, []);
@@ -350,9 +350,9 @@ test('a witness shared with a copy of the cluster or with another cluster is a w
     clusters = 0,
     ownName: string | null = null,
   ) => {
-    const look = { neighbours: { workers, clusters, ownName } };
+    const poll = { neighbours: { workers, clusters, ownName } };
     const of = { voters, nodes: voters, syncMembers: ['n2'] };
-    const found = across(clusterOf({ w: { observation, look } }, of), allFacts.slice(0, 2), []);
+    const found = across(clusterOf({ w: { observation, poll } }, of), allFacts.slice(0, 2), []);
     return found.filter((one) => one.topic === 'witness' && one.level === 'warning').map(({ text }) => text);
   };
   const usual = [{ name: 'n1', places: 1 }];
@@ -370,7 +370,7 @@ test('a degraded cluster and a master without its lease are reported', () => {
   assert.ok(
     across(clusterOf({}, { syncNeeded: 0 })).some((one) => one.topic === 'sync' && one.level === 'problem'),
   );
-  const none = { look: { voteHolder: null } };
+  const none = { poll: { voteHolder: null } };
   const found = across(clusterOf({ n1: none, n2: none, n3: none }));
   assert.equal(only(found).topic, 'lease');
 });
@@ -383,7 +383,7 @@ test('unbounded, too few or lost slots are warnings, unless manage_slots is off'
   assert.equal(finding.level, 'warning');
   assert.match(finding.text, /until the disk is full/);
   assert.match(finding.mend ?? '', /ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'.*manage_slots = off/);
-  const off = clusterOf({ n2: { look: { keeperSettings: { manage_slots: 'off' } } } });
+  const off = clusterOf({ n2: { poll: { keeperSettings: { manage_slots: 'off' } } } });
   assert.deepEqual(across(off, unbounded), []);
   assert.match(
     only(across(clusterOf(), n2(withSetting('max_replication_slots', '3')))).text,

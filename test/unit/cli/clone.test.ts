@@ -19,12 +19,12 @@ test('clone waits for a standby only while it makes progress', async () => {
   const stream = { address: '10.0.0.3' };
   const found = await untilStreaming({
     name: 'n3',
-    look: async () => (waitedMs() > 3 * timeoutMs ? stream : null),
+    poll: async () => (waitedMs() > 3 * timeoutMs ? stream : null),
     progress: () => `startup recovering ${Math.floor(waitedMs())}`,
     timeoutMs,
   });
   assert.equal(found, stream);
-  const stuck = { name: 'n3', look: async () => null, progress: () => 'startup waiting', timeoutMs };
+  const stuck = { name: 'n3', poll: async () => null, progress: () => 'startup waiting', timeoutMs };
   await assert.rejects(untilStreaming(stuck), /n3 runs, but does not stream/);
 });
 

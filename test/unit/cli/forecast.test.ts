@@ -5,7 +5,7 @@ import { type Forecast, forecastOf, outageLines } from '../../../src/cli/cluster
 import { linesOf } from '../../../src/cli/commands/explain.js';
 import { outlookOf } from '../../../src/cli/commands/failover.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
-import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-polls.js';
 
 test('with equal data the node named first in synchronous_standby_names would be promoted', () => {
   const forecast = forecastOf(clusterOf());
@@ -119,7 +119,7 @@ test('a fenced node that was not the master is not a candidate', () => {
 
 test('the outage estimate uses the settings of the best candidate', () => {
   const keeperSettings = { keepalive_time: '1s', fencing_command: 'fence', command_timeout: '20s' };
-  const outage = forecastOf(clusterOf({ n2: { look: { keeperSettings } } })).outage ?? assert.fail();
+  const outage = forecastOf(clusterOf({ n2: { poll: { keeperSettings } } })).outage ?? assert.fail();
   assert.equal(outage.failover_time_ms, 3000);
   assert.equal(outage.fencing_command_ms, 20_000);
   assert.ok(outage.crash_ms < outage.silence_ms);
@@ -145,7 +145,7 @@ test('with two voters a crash is detected only by the timeout', () => {
   assert.equal(forecast.outage?.fast_failover, false);
   const outage = forecast.outage ?? assert.fail();
   assert.match(outageLines(outage).join(' '), /only by the timeout, because there are only two voters;/);
-  const slow = { look: { keeperSettings: { fast_failover: 'off' } } };
+  const slow = { poll: { keeperSettings: { fast_failover: 'off' } } };
   assert.match(
     outageLines(forecastOf(clusterOf({ n2: slow })).outage ?? assert.fail()).join(' '),
     /only by the timeout, because fast_failover is off;/,
@@ -227,7 +227,7 @@ test('priorities are not blamed if a node is above 0, the former master is back,
 test('the votes needed follow the quorum setting of the best candidate', () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   const of = { voters: pair, nodes: pair, syncMembers: ['n2'] };
-  const strict = { look: { keeperSettings: { quorum: 'strict' } } };
+  const strict = { poll: { keeperSettings: { quorum: 'strict' } } };
   const auto = forecastOf(clusterOf({ n1: strict }, of));
   assert.equal(auto.would_promote, 'n2', 'n2 has quorum = auto');
   assert.equal(auto.votes.needed, 1);
@@ -246,7 +246,7 @@ test('a witness whose cluster state was deleted does not count for the majority'
   assert.deepEqual([emptied.would_promote, emptied.votes.reachable], [null, 1]);
 });
 
-const delayedBy = (applyDelayMs: number) => ({ look: { obstacleFacts: { ...noObstacles, applyDelayMs } } });
+const delayedBy = (applyDelayMs: number) => ({ poll: { obstacleFacts: { ...noObstacles, applyDelayMs } } });
 
 test('a delayed standby blocks a failover only where the majority or the synchronous set needs it', () => {
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'].map((name, i) => voterOf(name, i + 1));
@@ -320,10 +320,10 @@ test('replay that a higher limit on the master has paused needs a restart, not a
   const withLimit = (value: number) => ({
     obstacleFacts: { ...noObstacles, limits: { max_connections: value, max_wal_senders: 10 } },
   });
-  const n3 = { observation: { replayPaused: true }, look: withLimit(100) };
-  const text = textOf(forecastOf(clusterOf({ n1: { look: withLimit(150) }, n3 })));
+  const n3 = { observation: { replayPaused: true }, poll: withLimit(100) };
+  const text = textOf(forecastOf(clusterOf({ n1: { poll: withLimit(150) }, n3 })));
   assert.match(text, /replay on n3 is paused because max_connections is 100 there and 150 on the master/);
   assert.match(text, /raise the setting and restart the standby.* ALTER SYSTEM SET max_connections = 150;/);
   assert.doesNotMatch(text, /pg_wal_replay_resume|max_wal_senders/);
-  assert.match(textOf(forecastOf(clusterOf({ n1: { look: withLimit(100) }, n3 }))), /pg_wal_replay_resume/);
+  assert.match(textOf(forecastOf(clusterOf({ n1: { poll: withLimit(100) }, n3 }))), /pg_wal_replay_resume/);
 });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { comesUpFenced, nextStep, ownPast } from '../../../src/cli/commands/rejoin/polls.js';
-import { registry } from '../../support/cluster-looks.js';
+import { registry } from '../../support/cluster-polls.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-rejoin-'));
 after(() => rmSync(folder, { recursive: true }));

@@ -5,7 +5,7 @@ import { type ClusterPoll, isSameNode } from '../../../src/cli/cluster/cluster-p
 import { forecastOf } from '../../../src/cli/cluster/forecast.js';
 import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
-import { clusterOf, gone, noObstacles, voterOf } from '../../support/cluster-looks.js';
+import { clusterOf, gone, noObstacles, voterOf } from '../../support/cluster-polls.js';
 
 test('a healthy cluster has the documented JSON values', () => {
   const status = statusOf(clusterOf());
@@ -64,7 +64,7 @@ test('a standby that does not stream gets a warning, whatever the state of its w
 
 test('a worker that has been silent for long counts as not running', () => {
   const silent = { workers: [{ node: 'n2', state: 'standby:connected', silentMs: 120_000 }] };
-  const status = statusOf(clusterOf({ n1: { look: silent }, n2: { look: silent }, n3: { look: silent } }));
+  const status = statusOf(clusterOf({ n1: { poll: silent }, n2: { poll: silent }, n3: { poll: silent } }));
   assert.equal(status.nodes[1]?.worker, false);
 });
 
@@ -116,9 +116,9 @@ test('without a reachable master, each standby shows its last contact', () => {
   const status = statusOf(
     clusterOf({
       n1: { failure: gone },
-      n2: { observation: { walReceiver: null }, look: { replayedAgeMs: 12_000 } },
+      n2: { observation: { walReceiver: null }, poll: { replayedAgeMs: 12_000 } },
       // A message from another standby is not contact with the master.
-      n3: { observation: { walReceiver }, look: { replayedAgeMs: null } },
+      n3: { observation: { walReceiver }, poll: { replayedAgeMs: null } },
     }),
   );
   assert.match(status.warnings.join('\n'), /^n2 last had contact with master n1 12 s ago$/m);
@@ -131,7 +131,7 @@ test('without a reachable master, each standby shows its last contact', () => {
 
 test('votes count only when the master’s own worker holds them', () => {
   const status = statusOf(
-    clusterOf({ n2: { look: { voteHolder: 'n3' } }, n3: { look: { voteHolder: null } } }),
+    clusterOf({ n2: { poll: { voteHolder: 'n3' } }, n3: { poll: { voteHolder: null } } }),
   );
   assert.equal(status.quorum.held, 1);
 });
@@ -142,7 +142,7 @@ test('two nodes without a witness are warned about; a witness ends the warning a
     statusOf(clusterOf({}, { voters: pair, nodes: pair })).warnings.join(),
     /two nodes without a witness: no majority is possible/,
   );
-  const ofStrict = { look: { keeperSettings: { quorum: 'strict' } } };
+  const ofStrict = { poll: { keeperSettings: { quorum: 'strict' } } };
   assert.match(
     statusOf(clusterOf({ n1: ofStrict, n2: ofStrict }, { voters: pair, nodes: pair })).warnings.join(),
     /quorum = strict: with one lost nobody takes writes/,
@@ -150,15 +150,15 @@ test('two nodes without a witness are warned about; a witness ends the warning a
   const identity = { token: 't', systemIdentifier: '8', timeline: 1, address: '10.0.0.9:5432' };
   const witness = { ...voterOf('w', 3, 'witness'), identity };
   const withWitness = [...pair, witness];
-  const look = { systemIdentifier: '8', timeline: 1, address: '10.0.0.9:5432', inRecovery: false };
+  const poll = { systemIdentifier: '8', timeline: 1, address: '10.0.0.9:5432', inRecovery: false };
   const clusterWith = (observation: object) =>
     statusOf(clusterOf({ w: { state: null, observation } }, { voters: withWitness, nodes: withWitness }));
-  const status = clusterWith(look);
+  const status = clusterWith(poll);
   assert.equal(status.nodes[2]?.role, 'witness');
   assert.equal(status.nodes[2]?.state, 'witness');
   assert.deepEqual(status.warnings, []);
   assert.match(
-    clusterWith({ ...look, timeline: 2 }).warnings.join(),
+    clusterWith({ ...poll, timeline: 2 }).warnings.join(),
     /a different server answers at the address of witness w/,
   );
 });
@@ -191,7 +191,7 @@ test('a name that application_name has cut off is still recognised', () => {
 test("the votes needed follow the master's quorum setting, and differing settings get a warning", () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   const of = { voters: pair, nodes: pair, syncMembers: ['n2'] };
-  const strict = { look: { keeperSettings: { quorum: 'strict' } } };
+  const strict = { poll: { keeperSettings: { quorum: 'strict' } } };
   const ofStandby = statusOf(clusterOf({ n2: strict }, of));
   assert.equal(ofStandby.quorum.needed, 1, 'the master has auto');
   assert.match(ofStandby.warnings.join(), /quorum is strict on n2 and auto on n1/);
@@ -222,7 +222,7 @@ test("a terminal shows addresses, the node that was asked, and PostgreSQL's sync
   const voters = ['host=db1 port=5432 password=secret', 'postgresql://u:secret@[::1]:5433/d', 'host=db3'].map(
     (conninfo, i) => ({ ...voterOf(`n${i + 1}`, i + 1), conninfo }),
   );
-  const n1 = { look: { syncStates: new Map([['n2', 'quorum']]) } };
+  const n1 = { poll: { syncStates: new Map([['n2', 'quorum']]) } };
   const text = onTerminal({ ...clusterOf({ n1 }, { voters, nodes: voters }), asked: 'n2' });
   assert.match(text, /^n1 +db1:5432 +master:connected +- /m);
   assert.match(text, /^n2\* +\[::1\]:5433 +standby:connected +quorum /m);
@@ -251,7 +251,7 @@ test('a terminal does not call a reachable server without a worker unreachable',
 });
 
 test('a terminal names no next master if a delayed standby blocks the failover', () => {
-  const n2 = { look: { obstacleFacts: { ...noObstacles, applyDelayMs: 3_600_000 } } };
+  const n2 = { poll: { obstacleFacts: { ...noObstacles, applyDelayMs: 3_600_000 } } };
   const text = onTerminal(clusterOf({ n2 }));
   assert.match(text, /^next master: none /m);
   assert.match(text, /^! failover is blocked: n2 has recovery_min_apply_delay = 1h/m);

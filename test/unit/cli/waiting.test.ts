@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type pg from 'pg';
-import { lendWord } from '../../../src/cli/commands/failover.js';
+import { requestFailover } from '../../../src/cli/commands/failover.js';
 import { waitForVote } from '../../../src/cli/commands/nodes.js';
 import { untilFinished } from '../../../src/cli/commands/switchover/switchover.js';
 import { openClient } from '../../../src/postgres/connect.js';
@@ -49,11 +49,11 @@ test('a failover request times out, even if another session holds its lock', han
   const failover = { target: 'n2', acceptLoss: false, timeoutMs: 1000, epoch: 3, pausedVersion: null };
   const poll = (given: boolean): Answer => [{ given, master: false, state: 'standby:blocked' }];
   const silent = await clientOf(await serverWith(thenSilent(/lock/, poll(true))));
-  await assert.rejects(lendWord(silent, failover), /n2 is not master after 1 s \(silent\)/);
+  await assert.rejects(requestFailover(silent, failover), /n2 is not master after 1 s \(silent\)/);
   const taken = await serverWith((statement) =>
     /advisory_lock\(/.test(statement) ? 'silence' : poll(false),
   );
-  await assert.rejects(lendWord(await clientOf(taken), failover), /after 1 s \(standby:blocked\)/);
+  await assert.rejects(requestFailover(await clientOf(taken), failover), /after 1 s \(standby:blocked\)/);
 });
 
 test('events --follow moves to the next host when one stops answering', hanging, async () => {

@@ -12,7 +12,7 @@ import type { SyncChange } from '../../../src/core/model/master-state.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { holdAgain } from '../../../src/core/replication/altered-names.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const wish = 'ANY 1 (n2)';
 
@@ -37,7 +37,7 @@ function seesEmptyNamesIn(phase: SyncChange['phase']) {
     unproven: '',
   };
   const turn = newTurn();
-  holdAgain(k, turn, master, look({ inRecovery: false, received, registry, names: '' }), registry);
+  holdAgain(k, turn, master, poll({ inRecovery: false, received, registry, names: '' }), registry);
   const commands = turn.effects.flatMap((effect) => (effect.kind === 'command' ? [effect.command] : []));
   return { wish: master.wishText, commands };
 }

@@ -9,7 +9,7 @@ import { noLsn } from '../../../src/core/formats/lsn.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { step } from '../../../src/core/step.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 /**
  * The values of synchronous_standby_names that a claim by n1 sets, given the current and the recorded
@@ -23,7 +23,7 @@ function namesSet(names: string, syncWish: string, since: number | null = 0): re
   assert.ok(own);
   own.session = 'open';
   own.busy = null;
-  own.obs = look({ inRecovery: false, received: noLsn, registry: k.registry, names });
+  own.obs = poll({ inRecovery: false, received: noLsn, registry: k.registry, names });
   const turn = newTurn();
   startElection(k, turn, 'claim', since, 0);
   assert.ok(k.role.kind === 'electing');

@@ -6,7 +6,7 @@ import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import { failoverTimeMs, type Registry } from '../../../src/core/model/types.js';
 import { ingestDiskStall } from '../../../src/core/own-server/disk-stall.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const T = failoverTimeMs(settingsOfN1);
 const now = 100_000;
@@ -31,10 +31,10 @@ function stall({
   const registry = { ...rowOf(1, 'n1'), voters, nodes: voters, ...sync, ...row };
   const keeper = newKeeper(settingsOfN1, now);
   keeper.registry = registry;
-  keeper.own.obs = look({ inRecovery: registry.master !== 'n1', received, registry });
+  keeper.own.obs = poll({ inRecovery: registry.master !== 'n1', received, registry });
   keeper.walProgress = { position: received, at: now - walMovedMsAgo };
   for (const name of reachable) {
-    const obs = look({ inRecovery: true, received, registry, priority });
+    const obs = poll({ inRecovery: true, received, registry, priority });
     keeper.links.set(name, { ...newLink(name, now), session: 'open', obs });
   }
   const turn = newTurn();

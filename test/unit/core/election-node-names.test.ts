@@ -6,7 +6,7 @@ import { freezeOne } from '../../../src/core/election/freeze-node.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 for (const name of ['promote', 'stopped', 'rivals']) {
   test(`re-pointing a node called ${name} does not advance the election`, () => {
@@ -17,7 +17,7 @@ for (const name of ['promote', 'stopped', 'rivals']) {
     const link = newLink(name, 1000);
     keeper.registry = registry;
     keeper.links.set(name, link);
-    keeper.own.obs = look({ inRecovery: true, received: parseLsn('0/100'), registry });
+    keeper.own.obs = poll({ inRecovery: true, received: parseLsn('0/100'), registry });
     Object.assign(link, { session: 'open', obs: keeper.own.obs, obsAt: 1000 });
     const turn = newTurn();
     startElection(keeper, turn, 'failover', null, 1000);

@@ -10,7 +10,7 @@ import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import { sentence } from '../../../src/core/model/reasons.js';
 import type { Observation } from '../../../src/core/model/types.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const registry = rowOf(3, 'n1');
 
@@ -25,7 +25,7 @@ function messagesFor(...shown: readonly Partial<Observation>[]): readonly string
     k.now += 1000;
     link.session = 'open';
     link.busy = { id: k.nextId, command: { kind: 'observe' }, sentAt: k.now } as typeof link.busy;
-    const answered = look({ inRecovery: true, received: parseLsn('0/5000000'), registry, ...observation });
+    const answered = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry, ...observation });
     ingestLink(k, turn, {
       kind: 'answer',
       voter: 'n2',

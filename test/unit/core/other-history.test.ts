@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { isOtherHistory } from '../../../src/core/history/ranking.js';
-import { look, rowOf } from '../../support/core-state.js';
+import { poll, rowOf } from '../../support/core-state.js';
 
 const first = { timeline: 1, id: 'first' };
 const second = { timeline: 2, id: 'second' };
 
 function standby(timeline: number, promotions: readonly (typeof first)[]) {
   const registry = { ...rowOf(1, 'n1'), promotions, promotionId: promotions.at(-1)?.id ?? null };
-  return look({ inRecovery: true, received: parseLsn('0/9'), timeline, registry });
+  return poll({ inRecovery: true, received: parseLsn('0/9'), timeline, registry });
 }
 
 test('a standby on a recorded timeline cannot follow a candidate that passed that number unrecorded', () => {

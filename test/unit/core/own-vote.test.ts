@@ -8,7 +8,7 @@ import { newTurn } from '../../../src/core/links/turn.js';
 import type { Effect } from '../../../src/core/model/effects.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { step } from '../../../src/core/step.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 /** The next effects of n1, when it must catch up from n2 and holds the votes in `held`. */
 function catchingUp(held: readonly string[]): readonly Effect[] {
@@ -17,7 +17,7 @@ function catchingUp(held: readonly string[]): readonly Effect[] {
   step(k, { kind: 'wake' }, 1);
   for (const link of k.links.values()) {
     link.session = 'open';
-    link.obs = look({ inRecovery: true, received: parseLsn('0/5000000'), registry: k.registry });
+    link.obs = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry: k.registry });
     if (held.includes(link.voter)) link.vote = { renewedAt: 1, grantedAt: 1, ttlMs: 10_000, resigned: [] };
   }
   const turn = newTurn();

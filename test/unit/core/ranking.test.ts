@@ -4,13 +4,13 @@ import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { candidateOf, rank } from '../../../src/core/history/ranking.js';
 import type { Observation } from '../../../src/core/model/types.js';
-import { look, rowOf } from '../../support/core-state.js';
+import { poll, rowOf } from '../../support/core-state.js';
 
 const registry = { ...rowOf(1, 'n0'), promotions: [{ timeline: 2, id: 'p1' }] };
 
 /** n1 is as given; n2 is an ordinary standby at 0/200. */
 function order(n1: Partial<Observation>): readonly string[] {
-  const plain = look({ inRecovery: true, received: parseLsn('0/200'), registry });
+  const plain = poll({ inRecovery: true, received: parseLsn('0/200'), registry });
   const candidates = registry.voters.flatMap(
     (voter) => candidateOf(voter, voter.name === 'n1' ? { ...plain, ...n1 } : plain, registry) ?? [],
   );

@@ -5,7 +5,7 @@ import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import type { Observation } from '../../../src/core/model/types.js';
 import { step } from '../../../src/core/step.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 /** The nodes that the worker of an unregistered node polls. */
 function askedBy(own: Partial<Observation>): readonly string[] {
@@ -17,7 +17,7 @@ function askedBy(own: Partial<Observation>): readonly string[] {
   k.role = { kind: 'idle', removed: true };
   for (const link of k.links.values()) {
     link.session = 'open';
-    link.obs = look({ inRecovery: true, received: parseLsn('0/5000000'), registry: row, ...own });
+    link.obs = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry: row, ...own });
   }
   const { effects } = step(k, { kind: 'wake' }, 60_000);
   return effects.flatMap((effect) => (effect.kind === 'command' ? [effect.voter] : [])).sort();

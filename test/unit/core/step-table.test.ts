@@ -10,7 +10,7 @@ import type { Keeper } from '../../../src/core/model/state.js';
 import { failoverTimeMs, type Observation, type Registry } from '../../../src/core/model/types.js';
 import { enterStandby } from '../../../src/core/own-server/own-server.js';
 import { step } from '../../../src/core/step.js';
-import { look, settingsOfN1 } from '../../support/core-state.js';
+import { poll, settingsOfN1 } from '../../support/core-state.js';
 
 const voters = ['n1', 'n2', 'n3'].map((name, seqno) => ({
   name,
@@ -39,7 +39,7 @@ function registry(master: string): Registry {
 
 function observation(inRecovery: boolean, row: Registry | null): Observation {
   const position = parseLsn('0/5000000');
-  return look({ inRecovery, received: position, registry: row });
+  return poll({ inRecovery, received: position, registry: row });
 }
 
 /** A keeper after its first poll, in the resulting role, then modified by `put`. */

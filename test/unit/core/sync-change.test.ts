@@ -14,7 +14,7 @@ import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { ingestSyncChange, isStuck, walkSyncChange } from '../../../src/core/replication/sync-change.js';
 import { lockTimeoutMs } from '../../../src/postgres/voter-sessions.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const sync = { wish: 'ANY 1 (n2, n3)', members: ['n2'], needed: 1, wished: 1 };
 const wish: Wish = { kind: 'wish', text: sync.wish, method: 'quorum', needed: 1, members: ['n2', 'n3'] };
@@ -86,7 +86,7 @@ test('a master is stuck if no standby can follow and its commits wait, but not i
   const stuckUnder = (names: string, afterMs: number) => {
     const { k, master, turn } = changing('establish');
     k.registry = rowOf(5, 'n1');
-    ownLink(k).obs = look({ inRecovery: false, received: parseLsn('0/9'), registry: k.registry, names });
+    ownLink(k).obs = poll({ inRecovery: false, received: parseLsn('0/9'), registry: k.registry, names });
     master.change = null;
     master.pending = { version: 9, lsn: parseLsn('0/9'), since: k.now, flushedAt: null };
     k.now += afterMs;

@@ -10,7 +10,7 @@ import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import type { Registry } from '../../../src/core/model/types.js';
 import { decideMaster } from '../../../src/core/roles/master.js';
 import { step } from '../../../src/core/step.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 /**
  * The effects of a master of epoch 3 that holds its own vote. `newest` is the newest cluster state it has
@@ -35,7 +35,7 @@ function decideBeside(newest: Registry): readonly string[] {
     link.obsAt = k.now;
     link.obsDoneAt = k.now;
     link.vote = name === 'n1' ? { renewedAt: k.now, ttlMs: 10_000, grantedAt: k.now, resigned: [] } : null;
-    link.obs = look({
+    link.obs = poll({
       nodeName: name,
       inRecovery: false,
       received: position,

@@ -8,7 +8,7 @@ import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { comesBackFenced } from '../../../src/core/model/plan.js';
 import { forgetBoot, keptInBoot, rememberBoot } from '../../../src/process/boot-mark.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 test('a node comes back fenced, unless it is in maintenance, has priority 0, was removed or is not yet polled', () => {
   const k = newKeeper(settingsOfN1, 0);
@@ -16,7 +16,7 @@ test('a node comes back fenced, unless it is in maintenance, has priority 0, was
   const row = rowOf(3, 'n1');
   k.registry = row;
   assert.equal(comesBackFenced(k), null, 'the server’s priority is not known yet');
-  k.own.obs = look({ inRecovery: false, received: parseLsn('0/5000000'), registry: row });
+  k.own.obs = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: row });
   assert.equal(comesBackFenced(k), true);
   const planned = (plan: object) =>
     row.nodes.map((node) => (node.name === 'n1' ? { ...node, ...plan } : node));

@@ -13,7 +13,7 @@ import { comeBack } from '../../../src/core/roles/coming-back.js';
 import { step } from '../../../src/core/step.js';
 import { rejoinServer } from '../../../src/process/rejoin-server.js';
 import type { ServerControl } from '../../../src/process/server-control.js';
-import { look, rowOf, settingsOfN1 } from '../../support/core-state.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 /** The keeper of n1 with a running master n2, from which the given servers stream. */
 function besideMaster(streaming: readonly string[] = []): { readonly k: Keeper; readonly master: Link } {
@@ -26,7 +26,7 @@ function besideMaster(streaming: readonly string[] = []): { readonly k: Keeper; 
   assert.ok(master);
   const position = parseLsn('0/5000000');
   master.session = 'open';
-  master.obs = look({
+  master.obs = poll({
     inRecovery: false,
     received: position,
     registry: k.registry,
@@ -85,7 +85,7 @@ function secondsUntilReport(failedTries: number): number {
   const { role } = k;
   assert.ok(role.kind === 'standby' && master.obs !== null);
   const primaryConninfo = 'host=n2';
-  const ours = look({
+  const ours = poll({
     inRecovery: true,
     received: master.obs.received,
     registry: k.registry,

@@ -31,9 +31,9 @@ const places =
 function timeFindings(cluster: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   const times = cluster.nodes.flatMap((node) => {
-    const look = answered(node);
-    if (look === null || node.voter.kind !== 'node') return [];
-    const { settings, problems } = settingsOfNode(look, node.voter.name);
+    const poll = answered(node);
+    if (poll === null || node.voter.kind !== 'node') return [];
+    const { settings, problems } = settingsOfNode(poll, node.voter.name);
     for (const problem of problems)
       found.push(
         about(
@@ -173,9 +173,9 @@ function spellingOf({ method, needed, members }: Wish): string {
 /** All nodes must list the same PgBouncers: the old master pauses them, and the new one resumes them. */
 function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
   const consoles = cluster.nodes.flatMap((node) => {
-    const look = answered(node);
-    if (look === null || node.voter.kind !== 'node') return [];
-    const parsed = parseConsoles(look.keeperSettings['pgbouncer'] ?? '');
+    const poll = answered(node);
+    if (poll === null || node.voter.kind !== 'node') return [];
+    const parsed = parseConsoles(poll.keeperSettings['pgbouncer'] ?? '');
     // An invalid setting is reported elsewhere.
     if (parsed.kind === 'problem') return [];
     return [{ name: node.voter.name, places: parsed.conninfos.map(placeOf).sort().join(', ') || 'none' }];

@@ -174,7 +174,7 @@ async function askPeers(cluster: ClusterPoll): Promise<Peers> {
   const { nodes } = cluster;
   const answers = await Promise.all(
     nodes
-      .filter(({ voter, look }) => voter.kind === 'node' && look.kind === 'answered')
+      .filter(({ voter, poll }) => voter.kind === 'node' && poll.kind === 'answered')
       .map(async ({ voter }): Promise<Peers> => {
         try {
           const client = await openFor(voter.conninfo);

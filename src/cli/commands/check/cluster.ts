@@ -37,12 +37,12 @@ export function findingsOfCluster(
 
 /** Reports servers that do not answer. If all peers reach one, only this host is affected: a warning. */
 function silentFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
-  return cluster.nodes.flatMap(({ voter, look }) => {
-    if (look.kind === 'answered') return [];
+  return cluster.nodes.flatMap(({ voter, poll }) => {
+    if (poll.kind === 'answered') return [];
     const asked = reach.filter((one) => one.to === voter.name);
     const reaching = asked.filter((one) => one.reached).map((one) => one.from);
     if (reaching.length > 0 && reaching.length === asked.length) {
-      const text = `cannot be reached from here (${failureText(look.failure)}), but ${reaching.join(', ')} can`;
+      const text = `cannot be reached from here (${failureText(poll.failure)}), but ${reaching.join(', ')} can`;
       return [about('warning', voter.name, 'reachability', text, 'run pgkeeper check on its own host too')];
     }
     const nor =
@@ -57,8 +57,8 @@ function silentFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly
         'problem',
         voter.name,
         'reachability',
-        `cannot be reached from here${nor}: ${failureText(look.failure)}`,
-        look.failure.kind === 'auth'
+        `cannot be reached from here${nor}: ${failureText(poll.failure)}`,
+        poll.failure.kind === 'auth'
           ? `that server runs, but rejects the user or password: correct user and password in its conninfo in pgkeeper.${voter.kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`
           : `start that server, if it is down; if it has moved, its conninfo in pgkeeper.${voter.kind}_info must point to the new address`,
       ),
@@ -86,8 +86,8 @@ function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]):
   const master = facts.find((one) => one.name === cluster.registry.master && !one.inRecovery);
   if (master === undefined) return [];
   const found: Finding[] = [];
-  for (const { voter, look } of cluster.nodes) {
-    if (voter.kind !== 'node' || voter.name === master.name || look.kind === 'silent') continue;
+  for (const { voter, poll } of cluster.nodes) {
+    if (voter.kind !== 'node' || voter.name === master.name || poll.kind === 'silent') continue;
     const rows = master.streaming.filter((row) => row.name === voter.name);
     if (rows.length > 1)
       found.push(
@@ -123,11 +123,11 @@ function streamingFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]):
 /** pg_keeper.node_name of each server must be its registered name. */
 function nameFindings(cluster: ClusterPoll): readonly Finding[] {
   return cluster.nodes.flatMap((node) => {
-    const look = answered(node);
+    const poll = answered(node);
     const { name, kind } = node.voter;
-    if (look === null || kind !== 'node' || look.observation.nodeName === name) return [];
+    if (poll === null || kind !== 'node' || poll.observation.nodeName === name) return [];
     const mend = `in postgresql.conf of ${name}: pg_keeper.node_name = '${name.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`;
-    return look.observation.nodeName === null
+    return poll.observation.nodeName === null
       ? [
           about(
             'warning',
@@ -142,9 +142,9 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
             'problem',
             name,
             'node_name',
-            `pg_keeper.node_name is '${look.observation.nodeName}' there, but it is registered as "${name}"`,
-            cluster.nodes.some(({ voter }) => voter.name === look.observation.nodeName)
-              ? `its conninfo leads to the server of ${look.observation.nodeName}: correct it in pgkeeper.node_info; if it does not, ${mend}`
+            `pg_keeper.node_name is '${poll.observation.nodeName}' there, but it is registered as "${name}"`,
+            cluster.nodes.some(({ voter }) => voter.name === poll.observation.nodeName)
+              ? `its conninfo leads to the server of ${poll.observation.nodeName}: correct it in pgkeeper.node_info; if it does not, ${mend}`
               : mend,
           ),
         ];
@@ -155,12 +155,12 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
 const clockToleranceMs = 1000;
 
 function clockFindings(cluster: ClusterPoll): readonly Finding[] {
-  return cluster.nodes.flatMap(({ voter, look }) => {
-    if (look.kind !== 'answered') return [];
-    const surelyMs = Math.abs(look.clockOffsetMs) - look.roundTripMs / 2;
+  return cluster.nodes.flatMap(({ voter, poll }) => {
+    if (poll.kind !== 'answered') return [];
+    const surelyMs = Math.abs(poll.clockOffsetMs) - poll.roundTripMs / 2;
     if (surelyMs <= clockToleranceMs) return [];
-    const direction = look.clockOffsetMs > 0 ? 'ahead of' : 'behind';
-    const by = formatDuration(Math.round(Math.abs(look.clockOffsetMs)));
+    const direction = poll.clockOffsetMs > 0 ? 'ahead of' : 'behind';
+    const by = formatDuration(Math.round(Math.abs(poll.clockOffsetMs)));
     return [
       about(
         'warning',
@@ -175,7 +175,7 @@ function clockFindings(cluster: ClusterPoll): readonly Finding[] {
 
 function reachFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   const silent = new Set(
-    cluster.nodes.flatMap(({ voter, look }) => (look.kind === 'silent' ? [voter.name] : [])),
+    cluster.nodes.flatMap(({ voter, poll }) => (poll.kind === 'silent' ? [voter.name] : [])),
   );
   // silentFindings reports the servers that this host cannot reach either.
   const lost = reach.filter((one) => !one.reached && !silent.has(one.to));

@@ -43,10 +43,10 @@ export async function followingFindings(
   here: string | null,
 ): Promise<readonly Finding[]> {
   const nodes = cluster.nodes.flatMap((node): readonly Node[] => {
-    const look = answered(node);
-    return look === null || node.voter.kind !== 'node'
+    const poll = answered(node);
+    return poll === null || node.voter.kind !== 'node'
       ? []
-      : [{ voter: node.voter, observation: look.observation }];
+      : [{ voter: node.voter, observation: poll.observation }];
   });
   if (nodes.length < 2) return [];
   const tried = await Promise.all(nodes.map((from) => followingOf(from, nodes, here)));

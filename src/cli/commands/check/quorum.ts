@@ -21,8 +21,8 @@ export function findingsOfQuorum(cluster: ClusterPoll): readonly Finding[] {
 function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   const found: Finding[] = [];
   for (const node of cluster.nodes) {
-    const look = answered(node);
-    if (look === null || node.voter.kind !== 'node') continue;
+    const poll = answered(node);
+    if (poll === null || node.voter.kind !== 'node') continue;
     const { name } = node.voter;
     const state = workerStateOf(cluster, name);
     if (state === null)
@@ -31,13 +31,13 @@ function workerFindings(cluster: ClusterPoll): readonly Finding[] {
           'problem',
           name,
           'worker',
-          look.observation.inRecovery
+          poll.observation.inRecovery
             ? 'no worker runs beside it, so it cannot be promoted'
             : 'no worker runs beside it, so this master is neither monitored nor fenced',
           `on its host: pgkeeper worker (or systemctl start pgkeeper)`,
         ),
       );
-    else if (look.observation.fenced)
+    else if (poll.observation.fenced)
       found.push(about('warning', name, 'state', `is fenced (${state}): it waits to follow a master`, null));
     else found.push(about('ok', name, 'worker', `its worker reports ${state}`));
     if (!cluster.registry.voters.some((voter) => voter.name === name))
@@ -50,7 +50,7 @@ function workerFindings(cluster: ClusterPoll): readonly Finding[] {
           null,
         ),
       );
-    if (priorityOf(cluster.registry, name, look.observation.priority) === 0)
+    if (priorityOf(cluster.registry, name, poll.observation.priority) === 0)
       found.push(about('warning', name, 'priority', 'has priority 0: it votes, but is never promoted', null));
   }
   return found;
@@ -88,10 +88,10 @@ function plannedFindings({ registry }: ClusterPoll): readonly Finding[] {
 function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   return cluster.nodes.flatMap((node) => {
-    const look = answered(node);
+    const poll = answered(node);
     const { name, kind } = node.voter;
-    if (kind !== 'witness' || look === null) return [];
-    const { observation } = look;
+    if (kind !== 'witness' || poll === null) return [];
+    const { observation } = poll;
     if (isForeign(registry, node.voter, observation))
       return [
         about(
@@ -116,7 +116,7 @@ function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
     const row = kept === null ? 'nothing yet' : `cluster state ${kept.epoch}.${kept.version}`;
     const isPresent = kept !== null && compareRegistry(kept, registry) >= 0;
     return [
-      ...neighbourFindings(cluster, name, look.neighbours),
+      ...neighbourFindings(cluster, name, poll.neighbours),
       isPresent
         ? about('ok', name, 'witness', `votes and stores ${row}`)
         : about(

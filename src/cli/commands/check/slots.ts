@@ -11,12 +11,12 @@ import { type ServerFacts, settingOf } from './facts.js';
 export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
   return nodes.flatMap((node) => {
-    const look = answered(node);
+    const poll = answered(node);
     const server = facts.find((one) => one.name === node.voter.name);
-    if (look === null || server === undefined || nodes.length < 2) return [];
+    if (poll === null || server === undefined || nodes.length < 2) return [];
     const stranded = strandedFindings(server);
     // Invalid settings are reported elsewhere.
-    if (settingsOfNode(look, server.name).settings?.manageSlots === false)
+    if (settingsOfNode(poll, server.name).settings?.manageSlots === false)
       return [...stranded, ...slotlessFindings(cluster, server)];
     const others = nodes.map(({ voter }) => voter.name).filter((name) => name !== server.name);
     const found = [

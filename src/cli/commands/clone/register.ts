@@ -165,7 +165,7 @@ async function addressOf(
   try {
     const { address } = await untilStreaming({
       name,
-      look: () => streamOn(session, upstream, name),
+      poll: () => streamOn(session, upstream, name),
       progress: () => replayOf(target.dataDirectory),
       timeoutMs,
     });

@@ -78,7 +78,7 @@ interface Facts {
   readonly used: number;
   readonly may: boolean;
   readonly user: string;
-  readonly namesake: boolean;
+  readonly name_is_streaming: boolean;
   readonly slot_in_use: boolean;
   readonly own_name: string | null;
   readonly config_inside: boolean | null;
@@ -95,7 +95,7 @@ select current_setting('server_version_num')::int as version,
   (select count(*)::int from pg_stat_activity where backend_type = 'walsender') as used,
   (select rolreplication or rolsuper from pg_roles where rolname = current_user) as may,
   current_user as user,
-  exists (select from pg_stat_replication where application_name = $1) as namesake,
+  exists (select from pg_stat_replication where application_name = $1) as name_is_streaming,
   exists (select from pg_replication_slots where slot_name = $2 and active) as slot_in_use,
   nullif(current_setting('pg_keeper.node_name', true), '') as own_name,
   (select c.setting like d.setting || '/%' from pg_settings c, pg_settings d
@@ -138,7 +138,7 @@ export async function cloneSource(
   const mayCopy = refuseRights(facts, found);
   if (name !== null && facts.own_name === name)
     found.add(refused(`the source itself is "${name}"`, ['Give this node another name with --name.']));
-  if (facts.namesake)
+  if (facts.name_is_streaming)
     found.add(
       refused(`another standby streams as "${name}" already`, [
         'Give this node another name with --name, or stop that one.',

@@ -19,11 +19,11 @@ export interface Stream {
 export interface Streaming extends Patience {
   readonly name: string;
   /** Returns null while the standby does not stream. */
-  readonly look: () => Promise<Stream | null>;
+  readonly poll: () => Promise<Stream | null>;
 }
 
-export async function untilStreaming({ name, look, ...patience }: Streaming): Promise<Stream> {
-  const stream = await whileItGetsOn(patience, pollMs, look);
+export async function untilStreaming({ name, poll, ...patience }: Streaming): Promise<Stream> {
+  const stream = await whileItGetsOn(patience, pollMs, poll);
   if (stream !== null) return stream;
   throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream; it was not registered`, [
     'Its server log says why; then: pgkeeper add-node on the master.',

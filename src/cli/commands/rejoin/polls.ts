@@ -6,7 +6,7 @@ import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import { openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { classifyFailure } from '../../../postgres/failure.js';
-import { observeBy } from '../../../postgres/look.js';
+import { observeBy } from '../../../postgres/poll.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { formatDuration } from '../../../text/duration.js';
 import { failureText } from '../../connection/failure-text.js';
@@ -22,7 +22,7 @@ export interface Past {
 const askBoundMs = 5000;
 const pollMs = 200;
 
-async function look(client: pg.Client): Promise<Past> {
+async function poll(client: pg.Client): Promise<Past> {
   const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askBoundMs);
   const observation = await ask(true).catch((error: unknown) => {
     // The registry is not installed, or this role may not read it.
@@ -44,7 +44,7 @@ async function look(client: pg.Client): Promise<Past> {
 export async function pollSource(source: string): Promise<Past> {
   const { client } = await connect(source);
   try {
-    return await look(client);
+    return await poll(client);
   } finally {
     client.end().catch(() => undefined);
   }
@@ -80,7 +80,7 @@ export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Pas
         connectTimeoutMs: askBoundMs,
       });
       try {
-        const seen = await look(client);
+        const seen = await poll(client);
         if (!seen.observation.inRecovery || isSettled(seen.observation)) return seen;
         last = 'it has not replayed all of its WAL';
       } finally {

@@ -30,7 +30,7 @@ export async function untilBack({ name, conninfo }: FormerMaster, boundMs: numbe
   const started = performance.now();
   const waited = () => performance.now() - started;
   for (;;) {
-    const seen = await lookAt(conninfo);
+    const seen = await pollServer(conninfo);
     if (seen === null || waited() > Math.min(boundMs, longestMs))
       return { name, back: seen === null, waitedMs: waited(), seen: seen ?? '' };
     await delay(pollEveryMs);
@@ -38,7 +38,7 @@ export async function untilBack({ name, conninfo }: FormerMaster, boundMs: numbe
 }
 
 /** Returns null if the server streams as a standby, or else what is wrong. */
-async function lookAt(conninfo: string): Promise<string | null> {
+async function pollServer(conninfo: string): Promise<string | null> {
   try {
     return await withClient(
       conninfo,

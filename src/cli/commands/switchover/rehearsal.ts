@@ -49,7 +49,7 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
   const result: Rehearsal = {
     ...judged,
     would_be_done: judged.would_be_done && pools.every(({ ok }) => ok),
-    checks: [...judged.checks, ...pools.map((look) => ({ ...look, node: null }))],
+    checks: [...judged.checks, ...pools.map((poll) => ({ ...poll, node: null }))],
   };
   if (options.json === true) printJson(result);
   else {
@@ -112,12 +112,12 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
   const held = heldByMaster(cluster);
   const able: string[] = [];
   for (const name of names) {
-    const look = answered(cluster.nodes.find(({ voter }) => voter.name === name));
+    const poll = answered(cluster.nodes.find(({ voter }) => voter.name === name));
     const found = switchoverChecks({
       registry,
       target: name,
       master,
-      standby: look?.observation ?? null,
+      standby: poll?.observation ?? null,
       workerSeen: workerStateOf(cluster, name) !== null,
       held,
       quorum: quorumOf(cluster, registry.master),

@@ -39,11 +39,11 @@ export const changedMajorities: readonly Scenario[] = [
       untilContact(stage, 'n1', 'n2');
       stage.cut('n1', 'n2');
       resetVotes(stage, 'n1', ['n2']);
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.host('n2').resumeWorker();
       writesOn(stage, ['n1', 'n2'], 20_000);
       stage.expectDecided('master-ready', 'n2');
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
     },
     without: {
       rule: 'the end of a lease is proved on the voters that are left, too',
@@ -105,7 +105,7 @@ export const changedMajorities: readonly Scenario[] = [
       untilContact(stage, 'n1', 'w1');
       stage.cut('n1', 'w2');
       stage.run(20_000);
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.run(5000);
       untilContact(stage, 'n1', 'w1');
       stage.cut('n1', 'w1');
@@ -115,7 +115,7 @@ export const changedMajorities: readonly Scenario[] = [
       writesOn(stage, ['n1', 'n2'], 40_000, () => stage.isMaster('n2'));
       stage.untilMaster('n2');
       writesOn(stage, ['n1', 'n2'], 1000);
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
     },
     without: {
       rule: 'with sync in effect a notice lasts for T',

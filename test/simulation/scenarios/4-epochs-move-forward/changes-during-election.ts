@@ -13,7 +13,7 @@ function healsInElection(stage: Stage): void {
   acceptsAnyLoss(stage, ['S1', 'S2']);
   stage.isolate('n2');
   stage.run(5000);
-  stage.server('n2').operatorWord = true;
+  stage.server('n2').failoverRequest = true;
   stage.untilDecision('n2', 'election-outwaits');
   // Otherwise the worker of n1 would show up on n2.
   acceptsNoSessions(stage, 'n2', ['n2']);
@@ -23,7 +23,7 @@ function healsInElection(stage: Stage): void {
   stage.expectNotDecided('promoting', 'n2');
   writesOn(stage, ['n1', 'n2'], 40_000, undefined, 100);
   stage.expectNotDecided('promoting', 'n2');
-  stage.server('n2').operatorWord = null;
+  stage.server('n2').failoverRequest = null;
 }
 
 export const changesDuringElection: readonly Scenario[] = [

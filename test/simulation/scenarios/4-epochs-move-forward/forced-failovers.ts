@@ -7,11 +7,11 @@ import type { Stage } from '../stage.js';
 import { mustServe } from '../steps/cluster.js';
 
 function acceptLoss(stage: Stage, ...names: readonly string[]): void {
-  for (const name of names) stage.server(name).operatorWord = true;
+  for (const name of names) stage.server(name).failoverRequest = true;
 }
 
 function takeBack(stage: Stage, ...names: readonly string[]): void {
-  for (const name of names) stage.server(name).operatorWord = null;
+  for (const name of names) stage.server(name).failoverRequest = null;
 }
 
 /**
@@ -82,7 +82,7 @@ export const forcedFailovers: readonly Scenario[] = [
       stage.neverMaster(['n2', 'n3'], 40_000);
       stage.expectDecided('election-aborted', 'n2');
       // A failover request that accepts no data loss.
-      stage.server('n2').operatorWord = false;
+      stage.server('n2').failoverRequest = false;
       stage.untilMaster('n2');
       stage.expect('the commit is there', stage.has('n2', commit));
       takeBack(stage, 'n2');

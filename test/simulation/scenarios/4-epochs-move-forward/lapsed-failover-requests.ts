@@ -17,7 +17,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     play(stage) {
       stage.cut('n2', ['n1', 'n3']);
       stage.run(5000);
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.run(2500);
       stage.heal('n2', 'n3');
       writesOn(stage, ['n1'], 60_000, undefined, 1000);
@@ -25,11 +25,11 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
       acceptsAnyLoss(stage, ['S1', 'S2']);
       stage.isolate('n2');
       writesOn(stage, ['n1', 'n2'], 40_000, undefined, 100);
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
     },
     without: {
       rule: 'a master that a peer hears is seen',
-      replacements: one('core/election/failover-request.js', 'heardAt > word.since', 'false'),
+      replacements: one('core/election/failover-request.js', 'heardAt > request.since', 'false'),
       shows: /^S[12]: /,
     },
   },
@@ -41,7 +41,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
       stage.powerOff('n1', 'n3');
       stage.cut('n2', 'n1');
       stage.run(3000);
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.run(1500);
       stage.isolate('n2');
       stage.host('n2').stallWorker();
@@ -56,7 +56,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
       acceptsAnyLoss(stage, ['S1', 'S2']);
       stage.isolate('n2');
       writesOn(stage, [master, 'n2'], 40_000, undefined, 100);
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
     },
     without: {
       rule: 'a silence counts only while the worker runs',
@@ -71,9 +71,9 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     play(stage) {
       stage.isolate('n2');
       stage.run(20_000);
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.untilDecision('n2', 'operator-failover');
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
       stage.run(30_000);
       stage.expectNotDecided('command-done', 'n2');
       stage.expectNotDecided('command-failed', 'n2');

@@ -14,7 +14,7 @@ const names = 'ANY 1 (n1, n2, n3)';
 function comesToNothing(stage: Stage): void {
   stage.cut('n2', ['n1', 'n3']);
   stage.run(5000);
-  stage.server('n2').operatorWord = true;
+  stage.server('n2').failoverRequest = true;
   stage.run(2500);
   stage.heal('n2');
   stage.run(120_000);
@@ -31,7 +31,7 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
       acceptsAnyLoss(stage, ['S1', 'S2']);
       stage.isolate('n2');
       writesOn(stage, ['n1', 'n2'], 40_000);
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
     },
     without: {
       rule: 'an accepted loss counts only until a master is seen again',
@@ -45,16 +45,16 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
     setting: { nodes: 3, names },
     play(stage) {
       comesToNothing(stage);
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
       stage.run(2000);
       acceptsAnyLoss(stage, []);
       stage.powerOff('n1', 'n3');
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.until('it is heard', () =>
         stage.decisions('operator-failover').some(({ details }) => details['acceptLoss'] === true),
       );
       stage.untilDecision('n2', 'epoch-established');
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
     },
   },
   {
@@ -65,9 +65,9 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
       acceptsAnyLoss(stage, ['S1', 'S2']);
       stage.isolate('n2');
       stage.run(20_000);
-      stage.server('n2').operatorWord = true;
+      stage.server('n2').failoverRequest = true;
       stage.untilDecision('n2', 'operator-failover');
-      stage.server('n2').operatorWord = null;
+      stage.server('n2').failoverRequest = null;
       stage.say('taken back');
       writesOn(stage, ['n1', 'n2'], 30_000);
     },

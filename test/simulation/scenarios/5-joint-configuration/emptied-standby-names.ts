@@ -327,7 +327,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     },
     without: {
       rule: 'a voter that is out of sight may have any promise',
-      replacements: one('core/replication/altered-names.js', 'looks.length < votersOf(k).length', 'false'),
+      replacements: one('core/replication/altered-names.js', 'polls.length < votersOf(k).length', 'false'),
       shows: /^S[24]: /,
     },
   },

@@ -107,7 +107,7 @@ export const stoppedServers: readonly Scenario[] = [
     },
     without: {
       rule: 'the old master polls for the cluster state of the new one',
-      replacements: one('core/roles/standby.js', 'observe(k, turn, heir, successorPollMs)', 'undefined'),
+      replacements: one('core/roles/standby.js', 'observe(k, turn, successor, successorPollMs)', 'undefined'),
       shows: /^L1: /,
     },
   },

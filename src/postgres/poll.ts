@@ -103,7 +103,7 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
   const progress = await progressOf(session);
   // A named statement is planned once per session, which cuts the time of a poll to an eighth.
   const { rows } = await session.client.query<ObservationRow>({
-    name: session.schemaKnown ? 'look' : 'look_without_registry',
+    name: session.schemaKnown ? 'poll' : 'poll_without_registry',
     text: observeSql(session.schemaKnown),
     values: [session.applicationName()],
   });
@@ -139,16 +139,16 @@ function joined(progress: Progress, row: ObservationRow): Observation {
  * A standby that has replayed every complete record counts as having replayed everything, because the rest of
  * the last record may never arrive.
  */
-function withWholeRecords(session: SessionContext, look: Observation): Observation {
-  const { inRecovery, replayed, received } = look;
-  if (!inRecovery || replayed >= received || session.endsWithinRecord?.(look) !== true) return look;
-  return { ...look, replayed: received };
+function withWholeRecords(session: SessionContext, poll: Observation): Observation {
+  const { inRecovery, replayed, received } = poll;
+  if (!inRecovery || replayed >= received || session.endsWithinRecord?.(poll) !== true) return poll;
+  return { ...poll, replayed: received };
 }
 
 export async function observeWitness(session: SessionContext, key: WitnessKey): Promise<Answer> {
   session.schemaKnown ||= await knowsWitnessTable(session);
   const { rows } = await session.client.query<WitnessRow>({
-    name: session.schemaKnown ? 'look' : 'look_without_row',
+    name: session.schemaKnown ? 'poll' : 'poll_without_state',
     text: witnessSql(session.schemaKnown),
     values: witnessValues(session.applicationName(), key, session.schemaKnown),
   });

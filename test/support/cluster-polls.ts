@@ -70,7 +70,7 @@ export const noObstacles: ObstacleFacts = {
 
 export interface NodeChanges {
   readonly observation?: Partial<Observation>;
-  readonly look?: Partial<Answered>;
+  readonly poll?: Partial<Answered>;
   /** State of its worker; null = none runs. */
   readonly state?: string | null;
   readonly failure?: Failure;
@@ -111,7 +111,7 @@ export function clusterOf(
   });
   const nodes = current.voters.map((voter): NodePoll => {
     const change = changes[voter.name] ?? {};
-    if (change.failure !== undefined) return { voter, look: { kind: 'silent', failure: change.failure } };
+    if (change.failure !== undefined) return { voter, poll: { kind: 'silent', failure: change.failure } };
     const isMaster = voter.name === current.master;
     const observation: Observation = {
       ...standby,
@@ -120,7 +120,7 @@ export function clusterOf(
       ...(isMaster ? masterOf(current, names) : {}),
       ...change.observation,
     };
-    const look: Answered = {
+    const poll: Answered = {
       kind: 'answered',
       observation,
       registered: [],
@@ -135,9 +135,9 @@ export function clusterOf(
       replayedAgeMs: isMaster ? null : 60_000,
       keeperSettings: {},
       workerSettings: null,
-      ...change.look,
+      ...change.poll,
     };
-    return { voter, look };
+    return { voter, poll };
   });
   const registered = current.nodes.map(
     ({ name, seqno }): RegisteredNode => ({
