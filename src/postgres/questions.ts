@@ -20,7 +20,10 @@ export async function readFailoverRequest(session: SessionContext): Promise<Answ
     `select max(l.objid::bigint)::int as request from pg_locks l where ${isFailoverRequest}`,
   );
   const request = rows[0]?.request ?? null;
-  return { kind: 'failover-request', acceptLoss: request === null ? null : request === operatorLock.acceptLoss };
+  return {
+    kind: 'failover-request',
+    acceptLoss: request === null ? null : request === operatorLock.acceptLoss,
+  };
 }
 
 /**

@@ -3,9 +3,9 @@
  */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { type PastTimeline, parseHistory } from '../core/formats/timeline-history.js';
 import { bytesAt } from './bytes-at.js';
 import { readControlFile } from './control-file.js';
-import { type PastTimeline, parseHistory } from './copy/timelines.js';
 import { fallbackLogFile } from './log-file.js';
 import { textOf } from './text-of.js';
 

@@ -8,8 +8,8 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lsn } from '../core/formats/lsn.js';
+import { hex8 } from '../core/formats/timeline-history.js';
 import { bytesAt } from './bytes-at.js';
-import { hex8 } from './copy/timelines.js';
 
 const pageBytes = 8192n;
 /** The header sizes of a page, and of the first page of a segment. */

@@ -72,7 +72,12 @@ async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered 
       applicationName: 'pgkeeper',
       connectTimeoutMs: serverPollDeadlineMs,
     });
-    return await pollServer(client, voter.kind === 'node', witnessKeyOf(registry, voter), serverPollDeadlineMs);
+    return await pollServer(
+      client,
+      voter.kind === 'node',
+      witnessKeyOf(registry, voter),
+      serverPollDeadlineMs,
+    );
   } catch (error) {
     return { kind: 'silent', failure: classifyFailure(error) };
   } finally {

@@ -10,6 +10,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Lsn } from '../../core/formats/lsn.js';
+import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Logger } from '../../logging.js';
 import {
@@ -25,7 +26,6 @@ import { wholeConninfo } from '../../postgres/node-address.js';
 import { postmasterEnvironment } from '../../process/archive/archive-command.js';
 import { archivePending, rangesOf } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
-import { hex8, type PastTimeline, parseHistory } from '../../process/copy/timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';

@@ -110,7 +110,8 @@ function fail(k: Keeper, turn: Turn, why: string): void {
 function awaitsFailoverRequest(k: Keeper, turn: Turn, e: Election): boolean {
   if (!e.lossAccepted) return false;
   const own = ownLink(k);
-  if (!e.sent.has('failover-request') && send(k, turn, own, { kind: 'read-failover-request' })) e.sent.add('failover-request');
+  if (!e.sent.has('failover-request') && send(k, turn, own, { kind: 'read-failover-request' }))
+    e.sent.add('failover-request');
   return !e.sent.has('failover-request') || own.busy?.command.kind === 'read-failover-request';
 }
 

@@ -207,7 +207,8 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
   const successors = successorsOf(k, m, registry);
   const aliveSince = k.now - failoverTimeMs(k.settings);
   const next =
-    successors.names.find((name) => (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > aliveSince) ?? null;
+    successors.names.find((name) => (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > aliveSince) ??
+    null;
   if (m.flagsSent !== '' && m.flagsSent === successors.told && successors.next === next) return;
   const key = JSON.stringify([next, wished, [...successors.names].sort()]);
   m.successors = { ...successors, next, told: key };

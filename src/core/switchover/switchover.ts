@@ -18,7 +18,7 @@ import { isEstablished } from '../replication/established.js';
 import { namesPools, pausePools, resumePools } from './pools.js';
 import { streamOf } from './switchover-checks.js';
 import { enterHandover } from './switchover-stop.js';
-import { hurry, isAtRest, judgeRequest, arePolled, problemOf, whoIsLate } from './switchover-target.js';
+import { arePolled, hurry, isAtRest, judgeRequest, problemOf, whoIsLate } from './switchover-target.js';
 
 /** How long a request waits for other changes to end, and for the polls that it is judged by. */
 const checkBoundMs = 10_000;

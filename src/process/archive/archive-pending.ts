@@ -9,10 +9,10 @@
 import { open, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { PastTimeline } from '../../core/formats/timeline-history.js';
 import type { Note } from '../../core/model/reasons.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { findSideFolder } from '../copy/side-folder.js';
-import type { PastTimeline } from '../copy/timelines.js';
 import { segmentStart } from '../copy/wal-files.js';
 import { describeFailure } from '../run-command.js';
 import { type ArchiveSettings, runArchiveCommand } from './archive-command.js';

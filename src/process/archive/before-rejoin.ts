@@ -1,7 +1,9 @@
 /** Protects and archives a former master's pending WAL before it starts as a standby or is rewound. */
+
+import { hex8 } from '../../core/formats/timeline-history.js';
 import type { Note } from '../../core/model/reasons.js';
 import { readControlFile } from '../control-file.js';
-import { hex8, ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
+import { ownHistory, partingOf, sourceHistory } from '../copy/timelines.js';
 import { writtenSegments } from '../copy/wal-files.js';
 import { configuredSettings } from '../start-configuration.js';
 import { configuredArchive } from './archive-command.js';

@@ -5,13 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
+import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
 import { queryWithDeadline, withClient } from '../../postgres/connect.js';
-
-/** A timeline that has ended, and where. */
-export interface PastTimeline {
-  readonly timeline: number;
-  readonly end: Lsn;
-}
 
 export interface History {
   readonly timeline: number;
@@ -25,20 +20,6 @@ export interface SourceHistory extends History {
 }
 
 const boundMs = 10_000;
-
-/** Lines: number, tab, switch point, tab, reason. */
-export function parseHistory(text: string): readonly PastTimeline[] {
-  return text.split('\n').flatMap((line) => {
-    const [, timeline, end] = /^\s*(\d+)\s+([0-9A-F]+\/[0-9A-F]+)/i.exec(line) ?? [];
-    return timeline === undefined || end === undefined
-      ? []
-      : [{ timeline: Number(timeline), end: parseLsn(end) }];
-  });
-}
-
-export function hex8(value: number): string {
-  return value.toString(16).toUpperCase().padStart(8, '0');
-}
 
 export function ownHistory(dataDirectory: string, timeline: number): History {
   if (timeline === 1) return { timeline, past: [] };

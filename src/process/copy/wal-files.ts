@@ -2,9 +2,9 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lsn } from '../../core/formats/lsn.js';
+import { hex8, parseHistory } from '../../core/formats/timeline-history.js';
 import { bytesAt } from '../bytes-at.js';
 import { textOf } from '../text-of.js';
-import { hex8, parseHistory } from './timelines.js';
 
 export const pageBytes = 8192;
 
