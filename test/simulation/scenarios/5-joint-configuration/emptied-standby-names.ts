@@ -205,7 +205,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     },
     without: {
       rule: 'a voter with WAL left to replay may have any promise in it',
-      replacements: one('core/replication/altered-names.js', '!isSettled(look)', 'false'),
+      replacements: one('core/replication/altered-names.js', '!isSettled(poll)', 'false'),
       shows: /^S[24]: /,
     },
   },
