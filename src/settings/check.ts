@@ -7,8 +7,16 @@ import { conninfoProblem, parseConninfo } from '../core/formats/conninfo.js';
 import { holdNames } from '../core/model/types.js';
 import { formatDuration, parseDuration } from '../text/duration.js';
 import { parseBoolean, parseInteger, parseSize } from '../text/setting-values.js';
+import { parseListenAddress } from './http.js';
 import { parseConsoles } from './pgbouncer.js';
-import { type LogLevel, logLevels, type SettingName, type Settings } from './settings.js';
+import {
+  type HttpSettings,
+  type LogLevel,
+  logFormats,
+  logLevels,
+  type SettingName,
+  type Settings,
+} from './settings.js';
 import { describeSource, type SettingEntry } from './sources.js';
 
 export interface Judged {
@@ -131,6 +139,8 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     afterCommand: read.text('after_command'),
     fencingCommand: read.text('fencing_command'),
     asyncCommand: read.text('async_command'),
+    roleCommand: read.text('role_command'),
+    eventCommand: read.text('event_command'),
     startCommand: read.text('start_command'),
     stopCommand: read.text('stop_command'),
     commandTimeoutMs: read.duration('command_timeout', 1),
@@ -138,9 +148,14 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     pgbouncer: readConsoles(read, given),
     pgbouncerTimeoutMs: read.duration('pgbouncer_timeout', shortestPauseMs, longestPauseMs),
     eventRetentionMs: read.duration('event_retention', 0, longestRetentionMs),
+    lagHistoryIntervalMs: read.duration('lag_history_interval', 0),
+    lagHistoryRetentionMs: read.duration('lag_history_retention', 1000, longestRetentionMs),
     lostWalLimitBytes: read.size('lost_wal_limit'),
     manageSlots: read.boolean('manage_slots'),
     logLevel,
+    logFormat: read.choice('log_format', logFormats) ?? 'auto',
+    clusterName: readClusterName(read),
+    http: readHttp(read),
     ownConninfo: conninfo,
     dataDirectory: found.dataDirectory,
     binDirectory: read.text('bin_directory') || null,
@@ -178,6 +193,27 @@ function readConsoles(read: Reader, given: ReadonlyMap<SettingName, SettingEntry
   const where = entry === undefined ? '' : ` (${describeSource(entry.source)})`;
   read.problems.push(`pg_keeper.pgbouncer${where}: ${parsed.message}`);
   return [];
+}
+
+function readClusterName(read: Reader): string {
+  const name = read.text('cluster_name');
+  if (!/^\P{C}{0,63}$/u.test(name)) read.refuse('cluster_name', 'must be at most 63 printable characters');
+  return name;
+}
+
+function readHttp(read: Reader): HttpSettings | null {
+  const text = read.text('http_listen');
+  if (['', 'off'].includes(text.trim().toLowerCase())) return null;
+  const address = parseListenAddress(text);
+  if (address === null) {
+    read.refuse('http_listen', 'must be off or ADDRESS:PORT, as in 10.0.0.1:8008, *:8008 or [::1]:8008');
+    return null;
+  }
+  const [certFile, keyFile] = [read.text('http_cert_file'), read.text('http_key_file')];
+  if ((certFile === '') !== (keyFile === ''))
+    read.problems.push('pg_keeper.http_cert_file and pg_keeper.http_key_file: give both or none');
+  const tls = certFile === '' ? null : { certFile, keyFile };
+  return { ...address, tls, tokenFile: read.text('http_token_file') || null };
 }
 
 /** 2/3 of T, in whole ms. */

@@ -5,6 +5,7 @@
  */
 import { randomInt } from 'node:crypto';
 import type { CoreSettings } from '../core/model/types.js';
+import type { ListenAddress } from './http.js';
 
 /** The validated settings of one worker. Durations are in ms. */
 export interface Settings {
@@ -19,6 +20,8 @@ export interface Settings {
   readonly afterCommand: string;
   readonly fencingCommand: string;
   readonly asyncCommand: string;
+  readonly roleCommand: string;
+  readonly eventCommand: string;
   readonly startCommand: string;
   readonly stopCommand: string;
   readonly commandTimeoutMs: number;
@@ -29,11 +32,19 @@ export interface Settings {
   readonly pgbouncerTimeoutMs: number;
   /** The master's worker deletes older rows of pgkeeper.events. 0 keeps them for ever. */
   readonly eventRetentionMs: number;
+  /** How often the master records each standby's lag; 0 = never. */
+  readonly lagHistoryIntervalMs: number;
+  readonly lagHistoryRetentionMs: number;
   /** 0 = nothing is kept. */
   readonly lostWalLimitBytes: number;
   /** Replication slots for every other node on this server, and one for this node on every other. */
   readonly manageSlots: boolean;
   readonly logLevel: LogLevel;
+  readonly logFormat: LogFormat;
+  /** '' = none. */
+  readonly clusterName: string;
+  /** Null = no listener. */
+  readonly http: HttpSettings | null;
   /** How the worker reaches the local server. May hold a password. */
   readonly ownConninfo: string;
   /** Null means that the server is asked for it. */
@@ -41,6 +52,14 @@ export interface Settings {
   /** Null means the directory of the running server's binary, or else the system's PostgreSQL directory. */
   readonly binDirectory: string | null;
 }
+
+export interface HttpSettings extends ListenAddress {
+  readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
+  readonly tokenFile: string | null;
+}
+
+export const logFormats = ['auto', 'json', 'text'] as const;
+export type LogFormat = (typeof logFormats)[number];
 
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error'] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -56,6 +75,8 @@ export type SettingName =
   | 'after_command'
   | 'fencing_command'
   | 'async_command'
+  | 'role_command'
+  | 'event_command'
   | 'start_command'
   | 'stop_command'
   | 'command_timeout'
@@ -63,9 +84,17 @@ export type SettingName =
   | 'pgbouncer'
   | 'pgbouncer_timeout'
   | 'event_retention'
+  | 'lag_history_interval'
+  | 'lag_history_retention'
   | 'lost_wal_limit'
   | 'manage_slots'
   | 'log_level'
+  | 'log_format'
+  | 'cluster_name'
+  | 'http_listen'
+  | 'http_cert_file'
+  | 'http_key_file'
+  | 'http_token_file'
   | 'conninfo'
   | 'data_directory'
   | 'bin_directory';
@@ -84,6 +113,9 @@ export interface Definition {
     | 'auto|strict'
     | 'COMMAND'
     | 'LEVEL'
+    | 'auto|json|text'
+    | 'ADDRESS:PORT'
+    | 'FILE'
     | 'CONNINFO'
     | 'DIR';
   readonly meaning: string;
@@ -156,6 +188,18 @@ export const definitions: readonly Definition[] = [
     meaning: 'shell command run when this master falls back to asynchronous replication, and when that ends',
   },
   {
+    name: 'role_command',
+    fallback: '',
+    value: 'COMMAND',
+    meaning: 'shell command run whenever this node becomes or stops being master',
+  },
+  {
+    name: 'event_command',
+    fallback: '',
+    value: 'COMMAND',
+    meaning: 'shell command run once in the cluster for each event that needs attention',
+  },
+  {
     name: 'start_command',
     fallback: '',
     value: 'COMMAND',
@@ -201,6 +245,18 @@ export const definitions: readonly Definition[] = [
     meaning: 'how long rows of pgkeeper.events are kept; 0 = for ever',
   },
   {
+    name: 'lag_history_interval',
+    fallback: '1min',
+    value: 'DURATION',
+    meaning: "how often the master records each standby's lag in pgkeeper.lag_history; 0 = never",
+  },
+  {
+    name: 'lag_history_retention',
+    fallback: '7d',
+    value: 'DURATION',
+    meaning: 'how long rows of pgkeeper.lag_history are kept',
+  },
+  {
     name: 'lost_wal_limit',
     fallback: '1GB',
     value: 'SIZE',
@@ -214,6 +270,37 @@ export const definitions: readonly Definition[] = [
       'keep a replication slot for every other node on this server, and stream through a slot as a standby',
   },
   { name: 'log_level', fallback: 'info', value: 'LEVEL', meaning: 'trace, debug, info, warn or error' },
+  {
+    name: 'log_format',
+    fallback: 'auto',
+    value: 'auto|json|text',
+    meaning: 'auto: text on a terminal, JSON elsewhere',
+  },
+  {
+    name: 'cluster_name',
+    fallback: '',
+    value: 'NAME',
+    meaning: 'name of the cluster in status, JSON and metrics',
+  },
+  {
+    name: 'http_listen',
+    fallback: 'off',
+    value: 'ADDRESS:PORT',
+    meaning: 'address of the read-only HTTP listener for role checks, metrics and the dashboard',
+  },
+  {
+    name: 'http_cert_file',
+    fallback: '',
+    value: 'FILE',
+    meaning: 'certificate of the listener, which then speaks HTTPS',
+  },
+  { name: 'http_key_file', fallback: '', value: 'FILE', meaning: 'private key of that certificate' },
+  {
+    name: 'http_token_file',
+    fallback: '',
+    value: 'FILE',
+    meaning: 'file with the bearer token that every path but the role checks then requires',
+  },
   {
     name: 'conninfo',
     fallback: null,

@@ -12,6 +12,7 @@ import { comesBackFenced, isMasterLeaving } from '../core/model/plan.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Keeper } from '../core/model/state.js';
 import { type CoreSettings, failoverTimeMs, type Voter } from '../core/model/types.js';
+import { type NodeView, nodeView } from '../core/node-view.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
 import type { Ports } from '../ports.js';
@@ -91,6 +92,15 @@ export class Worker {
     const before = this.#turns;
     this.#receive({ kind: 'wake' });
     return this.#turns > before;
+  }
+
+  /** What this node offers to clients at this moment, also if the worker has just woken from a stall. */
+  view(): NodeView {
+    const now = this.#ports.clock.monotonicMs();
+    this.#noticeSleep(now);
+    const view = nodeView(this.#keeper, now);
+    // A stopped worker has released its votes or no longer renews them.
+    return this.#stopped ? { ...view, isPrimary: false } : view;
   }
 
   hint(): void {

@@ -30,7 +30,9 @@ import { Worker, type WorkerView } from '../../worker/worker.js';
 import { howToSee, seesServer, whyUnseen } from '../connection/unseen-server.js';
 import { usableSettings } from '../connection/usable-settings.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { programVersion } from '../terminal/version.js';
 import { refuseWrongPlace } from './duplicate-name.js';
+import { HttpService } from './http-service.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
@@ -69,6 +71,7 @@ class Daemon {
   readonly #worker: Worker;
   readonly #service: ServiceManager;
   readonly #upkeep: WorkerUpkeep;
+  readonly #http: HttpService;
   #diskProbe: DiskProbe | null = null;
   /** The server runs and is a node of a cluster. */
   #isServing = false;
@@ -110,6 +113,16 @@ class Daemon {
       this.#core,
       (emit) => this.#ports(emit),
       (view) => this.#show(view),
+    );
+    this.#http = new HttpService(
+      {
+        view: () => this.#worker.view(),
+        isLive: () => this.#worker.takesTurns(),
+        clusterName: () => this.#settings.clusterName || 'pgkeeper',
+        version: programVersion(),
+        settings: () => this.#settings,
+      },
+      this.#logger,
     );
     this.#logNewNotes(loaded);
     const { watchdogMs } = this.#service;
@@ -208,6 +221,7 @@ class Daemon {
         if (this.#stopping) return;
         this.#stopping = true;
         this.#upkeep.stop();
+        this.#http.configure(null);
         this.#diskProbe?.stop();
         endWatch();
         const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
@@ -241,6 +255,7 @@ class Daemon {
       this.#logger.info(shownSettings(this.#settings), `settings: T = ${this.#failoverMs()} ms`);
       this.#worker.start();
       this.#upkeep.start();
+      this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
       const endWatch = this.#service.watch(() => this.#worker.takesTurns());
       setTimeout(() => this.#service.ready(), readyBoundMs).unref();
@@ -329,6 +344,7 @@ class Daemon {
     this.#logger.info(shownSettings(next), 'settings changed');
     this.#worker.changeSettings(this.#core);
     this.#upkeep.soon();
+    if (!this.#stopping) this.#http.configure(next.http);
   }
 }
 

@@ -46,12 +46,13 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   core: ['core'],
   text: ['text', 'core'],
   '.': ['.', 'text', 'core'],
+  http: ['http', '.', 'text', 'core'],
   worker: ['worker', '.', 'text', 'core'],
   postgres: ['postgres', '.', 'text', 'core'],
   process: ['process', 'postgres', '.', 'text', 'core'],
   settings: ['settings', 'process', 'postgres', '.', 'text', 'core'],
   testbed: ['testbed', 'process', 'postgres', '.', 'text', 'core'],
-  cli: ['cli', 'testbed', 'settings', 'process', 'postgres', 'worker', '.', 'text', 'core'],
+  cli: ['cli', 'testbed', 'settings', 'process', 'postgres', 'worker', 'http', '.', 'text', 'core'],
 };
 
 /** Inside these folders, a layer imports only from itself and from those before it; '.' stands for the loose files. */

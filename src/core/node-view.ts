@@ -1,0 +1,120 @@
+/**
+ * What this node offers to clients, for load balancers, hooks and metrics. It only reads the keeper's state,
+ * and no decision depends on it. A view holds no conninfo.
+ */
+import { mayHaveLeftRecovery } from './election/election-round.js';
+import { parseStandbyNames } from './formats/standby-names.js';
+import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
+import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
+import type { Master } from './model/master-state.js';
+import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
+import type { Keeper } from './model/state.js';
+import { holdNames, type Observation } from './model/types.js';
+import { stateName } from './step.js';
+
+/** The last poll of the local server. Left out: primary_conninfo and the cluster state, which hold passwords. */
+export type ServerView = Omit<Observation, 'primaryConninfo' | 'registry'>;
+
+export interface NodeView {
+  readonly name: string;
+  /** The state that `status` shows. */
+  readonly state: string;
+  /** This node holds the lease and acknowledges commits. */
+  readonly isPrimary: boolean;
+  /** The local server is a standby that is fit for reads. It need not be streaming. */
+  readonly isReplica: boolean;
+  /** How commits wait for this standby; null = they do not. */
+  readonly sync: 'priority' | 'quorum' | null;
+  /** How far this standby's replay trails the master's last known position; null = unknown, or no standby. */
+  readonly lagBytes: number | null;
+  /** 0 on a node that is not master. */
+  readonly leaseLeftMs: number;
+  readonly votes: { readonly held: number; readonly needed: number; readonly voters: number };
+  /** 0 until the cluster state is known. */
+  readonly epoch: number;
+  /** The master in the newest known cluster state. It may be down. */
+  readonly master: string | null;
+  /** How many standbys are configured to acknowledge a commit, how many do now, and out of which. */
+  readonly syncSet: { readonly wished: number; readonly needed: number; readonly members: readonly string[] };
+  readonly isPaused: boolean;
+  readonly priority: number;
+  /** Null while the worker has no session on the local server. */
+  readonly server: ServerView | null;
+  /** The other voters, and how long ago each last answered; null = never. */
+  readonly peers: readonly { readonly name: string; readonly lastContactMs: number | null }[];
+}
+
+/**
+ * A change of the synchronous set holds commits for a moment. A balancer that saw this would drop its
+ * clients, so a commit hold counts only when it has lasted this long.
+ */
+const briefHoldMs = 1000;
+
+/** `now` may be later than the last step: a worker that wakes from a stall has not taken one yet. */
+export function nodeView(k: Keeper, now: number): NodeView {
+  const { role, registry, settings } = k;
+  const own = ownLink(k);
+  const local = own.session === 'open' ? own.obs : null;
+  const leaseLeftMs = role.kind === 'master' ? Math.max(0, leaseUntil(k) - now) : 0;
+  const isReplica = local !== null && servesReads(k, local);
+  return {
+    name: settings.name,
+    state: stateName(k),
+    isPrimary: role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(role, local, now),
+    isReplica,
+    sync: isReplica ? syncMethod(k) : null,
+    lagBytes: local?.inRecovery === true ? lagBytes(k, local) : null,
+    leaseLeftMs,
+    votes: { held: heldVoters(k).length, needed: neededVotes(k), voters: votersOf(k).length },
+    epoch: registry?.epoch ?? 0,
+    master: registry?.master ?? null,
+    syncSet: {
+      wished: registry?.syncWished ?? 0,
+      needed: registry?.syncNeeded ?? 0,
+      members: registry?.syncMembers ?? [],
+    },
+    isPaused: isPaused(k),
+    priority: priorityOf(registry, settings.name, settings.priority),
+    server: local === null ? null : withoutSecrets(local),
+    peers: votersOf(k)
+      .filter(({ name }) => name !== settings.name)
+      .map(({ name }) => {
+        const aliveAt = linkOf(k, name)?.lastAlive ?? Number.NEGATIVE_INFINITY;
+        return { name, lastContactMs: Number.isFinite(aliveAt) ? now - aliveAt : null };
+      }),
+  };
+}
+
+function acknowledges(master: Master, local: Observation, now: number): boolean {
+  if (local.inRecovery || master.holdProven || master.lapsedAt !== null) return false;
+  return local.names !== holdNames || now - (master.change?.since ?? master.since) < briefHoldMs;
+}
+
+function servesReads(k: Keeper, local: Observation): boolean {
+  const { role } = k;
+  if (!local.inRecovery || local.fenced || isInMaintenance(k.registry, k.settings.name)) return false;
+  return role.kind === 'standby' || (role.kind === 'electing' && !mayHaveLeftRecovery(role));
+}
+
+function syncMethod({ registry, settings }: Keeper): NodeView['sync'] {
+  if (registry === null || registry.syncNeeded === 0 || !registry.syncMembers.includes(settings.name))
+    return null;
+  const parsed = parseStandbyNames(registry.syncWish);
+  return parsed.kind === 'parsed' && parsed.value.method === 'quorum' ? 'quorum' : 'priority';
+}
+
+/**
+ * Prefers the master's pg_stat_replication, which gives both positions at one moment. The polls of two
+ * servers can be a heartbeat apart.
+ */
+function lagBytes(k: Keeper, local: Observation): number | null {
+  const master = masterLink(k);
+  if (master === undefined || master === k.own || master.obs === null) return null;
+  const reported = master.obs.replication.find(({ name }) => name === k.settings.name)?.replayLsn ?? null;
+  const replayed = reported !== null && reported > local.replayed ? reported : local.replayed;
+  return Math.max(0, Number(master.obs.received - replayed));
+}
+
+function withoutSecrets({ primaryConninfo: _, registry: __, ...rest }: Observation): ServerView {
+  return rest;
+}

@@ -1,0 +1,71 @@
+/** Patroni's role checks: 200 = yes, 503 = no. They are answered from memory, at the time of the request. */
+import type { NodeView } from '../core/node-view.js';
+import { parseSize } from '../text/setting-values.js';
+import { isStreaming, patroniNode } from './patroni-node.js';
+import { type Answer, jsonAnswer, type NodeSource, type Route, type Routes, textAnswer } from './route.js';
+
+/** `isReplica`: the node is a replica that also meets the parameters of the request. */
+type Check = (view: NodeView, isReplica: boolean) => boolean;
+
+const primary: Check = ({ isPrimary }) => isPrimary;
+const replica: Check = (_, isReplica) => isReplica;
+const sync: Check = (view, isReplica) => isReplica && view.sync !== null;
+const quorum: Check = (view, isReplica) => isReplica && view.sync === 'quorum';
+const orPrimary =
+  (check: Check): Check =>
+  (view, isReplica) =>
+    view.isPrimary || check(view, isReplica);
+
+const checks: readonly (readonly [paths: string, check: Check])[] = [
+  ['/ /primary /master /leader /read-write', primary],
+  ['/standby-leader /standby_leader', () => false],
+  ['/replica', replica],
+  ['/read-only', orPrimary(replica)],
+  ['/sync /synchronous', sync],
+  ['/quorum', quorum],
+  ['/async /asynchronous', (view, isReplica) => isReplica && view.sync === null],
+  ['/read-only-sync /read-only-synchronous', orPrimary(sync)],
+  ['/read-only-quorum', orPrimary(quorum)],
+  ['/health', ({ server }) => server !== null],
+];
+
+/** Patroni's default for /readiness. */
+const readyLagBytes = 1024 * 1024;
+
+export function roleChecks(node: NodeSource): Routes {
+  const route = (check: Check, defaults: Readonly<Record<string, string>> = {}): Route => ({
+    isOpen: true,
+    answer: (query, isAuthorized) => {
+      for (const [key, value] of Object.entries(defaults)) if (!query.has(key)) query.set(key, value);
+      return judge(node, check, query, isAuthorized);
+    },
+  });
+  const liveness = () => (node.isLive() ? textAnswer(200, 'live') : textAnswer(503, 'stopping'));
+  return new Map([
+    ...checks.flatMap(([paths, check]) => paths.split(' ').map((path) => [path, route(check)] as const)),
+    ['/readiness', route(orPrimary(replica), { lag: String(readyLagBytes), replication_state: 'streaming' })],
+    ['/liveness', { isOpen: true, answer: liveness }],
+  ]);
+}
+
+function judge(node: NodeSource, check: Check, query: URLSearchParams, isAuthorized: boolean): Answer {
+  const lag = query.get('lag');
+  const mostLagBytes = lag === null ? null : parseSize(lag);
+  if (lag !== null && mostLagBytes === null)
+    return textAnswer(400, 'lag must be a number of bytes, or a size such as 16kB, 100MB or 1GB');
+  const view = node.view();
+  const status = check(view, view.isReplica && meets(view, query, mostLagBytes)) ? 200 : 503;
+  if (isAuthorized) return jsonAnswer(patroniNode(view, node.clusterName(), node.version), status);
+  return textAnswer(status, status === 200 ? 'yes' : 'no');
+}
+
+function meets(view: NodeView, query: URLSearchParams, mostLagBytes: number | null): boolean {
+  // Nodes have no tags, and Patroni answers 503 for a tag that is missing.
+  if ([...query.keys()].some((key) => key.startsWith('tag_'))) return false;
+  const state = query.get('replication_state');
+  if (state !== null && !(state === 'streaming' && isStreaming(view))) return false;
+  if (mostLagBytes === null) return true;
+  if (view.lagBytes === null || view.server === null) return false;
+  const unreplayed = query.get('mode') === 'write' ? Number(view.server.received - view.server.replayed) : 0;
+  return view.lagBytes - unreplayed <= mostLagBytes;
+}

@@ -1,0 +1,36 @@
+/** What the listener needs from a route, and the answers that routes have in common. */
+import type { NodeView } from '../core/node-view.js';
+
+export interface Answer {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | Buffer;
+}
+
+export interface Route {
+  /** Answered without the bearer token. */
+  readonly isOpen: boolean;
+  /** `isAuthorized`: the request has the token, or none is configured. */
+  readonly answer: (query: URLSearchParams, isAuthorized: boolean) => Answer | Promise<Answer>;
+}
+
+/** By path. */
+export type Routes = ReadonlyMap<string, Route>;
+
+/** What the worker knows without asking a server. */
+export interface NodeSource {
+  /** The node at this moment. */
+  readonly view: () => NodeView;
+  readonly clusterName: () => string;
+  /** Runs a turn of the worker's loop, and returns whether it completed. */
+  readonly isLive: () => boolean;
+  readonly version: string;
+}
+
+export function jsonAnswer(value: unknown, status = 200): Answer {
+  return { status, headers: { 'content-type': 'application/json' }, body: `${JSON.stringify(value)}\n` };
+}
+
+export function textAnswer(status: number, text: string): Answer {
+  return { status, headers: { 'content-type': 'text/plain; charset=utf-8' }, body: `${text}\n` };
+}
