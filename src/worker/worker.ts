@@ -77,6 +77,15 @@ export class Worker {
     return this.#conninfoOf(node);
   }
 
+  /** The other registered nodes. Those with an open session come first. */
+  otherNodes(): readonly Voter[] {
+    const { registry, links, settings } = this.#keeper;
+    const isOpen = ({ name }: Voter) => Number(links.get(name)?.session === 'open');
+    return (registry?.nodes ?? [])
+      .filter(({ kind, name }) => kind === 'node' && name !== settings.name)
+      .sort((a, b) => isOpen(b) - isOpen(a));
+  }
+
   /** Whether every other node was seen to have this replication slot. */
   slotIsEverywhere(slot: string): boolean {
     const { registry, links, settings } = this.#keeper;

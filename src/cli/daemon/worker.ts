@@ -121,6 +121,7 @@ class Daemon {
         clusterName: () => this.#settings.clusterName || 'pgkeeper',
         version: programVersion(),
         settings: () => this.#settings,
+        otherNodes: () => this.#worker.otherNodes(),
       },
       this.#logger,
     );

@@ -1,0 +1,50 @@
+/**
+ * Reads from the local server, or from another node if that fails. Unlike a command, it takes the other nodes
+ * from the worker's memory: reading the data directory would block the event loop on a stalled disk.
+ */
+import { maskConninfo } from '../../core/formats/conninfo.js';
+import { discardClient, withClient } from '../../postgres/connect.js';
+import { classifyFailure } from '../../postgres/failure.js';
+import { failureText } from '../connection/failure-text.js';
+import type { Session } from '../connection/session.js';
+
+export interface NodeAddress {
+  readonly name: string;
+  readonly conninfo: string;
+}
+
+export type Read<T> =
+  | { readonly kind: 'read'; readonly value: T }
+  /** `reason` is fit for an HTTP answer. */
+  | { readonly kind: 'failed'; readonly reason: string };
+
+const connectTimeoutMs = 2000;
+/** Bounds the statements that have no deadline of their own. */
+const sessionMs = 10_000;
+
+/** Tries `nodes` in their order. Never rejects. */
+export async function readFromAny<T>(
+  nodes: readonly NodeAddress[],
+  read: (session: Session) => Promise<T>,
+): Promise<Read<T>> {
+  const failures: string[] = [];
+  for (const { name, conninfo } of nodes) {
+    try {
+      return { kind: 'read', value: await readFrom(conninfo, read) };
+    } catch (error) {
+      failures.push(`${name}: ${maskConninfo(failureText(classifyFailure(error)))}`);
+    }
+  }
+  return { kind: 'failed', reason: `no node could be read (${failures.join('; ')})` };
+}
+
+function readFrom<T>(conninfo: string, read: (session: Session) => Promise<T>): Promise<T> {
+  return withClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs }, async (client) => {
+    const timer = setTimeout(() => discardClient(client), sessionMs).unref();
+    try {
+      return await read({ client, conninfo });
+    } finally {
+      clearTimeout(timer);
+    }
+  });
+}

@@ -1,0 +1,33 @@
+/**
+ * The whole cluster as `status` polls it, for the HTTP routes. Requests share one poll, and nothing is polled
+ * while nobody asks.
+ */
+import { sharedRead } from '../../http/shared-read.js';
+import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
+import { type NodeAddress, readFromAny } from './any-node.js';
+
+export type Snapshot =
+  /** `cluster` holds conninfos: never send it as it is. `at` is when the poll ended. */
+  | { readonly kind: 'polled'; readonly cluster: ClusterPoll; readonly at: Date }
+  /** No server answers, or no node is registered. `reason` is fit for an HTTP answer. */
+  | { readonly kind: 'none'; readonly reason: string };
+
+export const snapshotKeepMs = 1000;
+
+export class ClusterSnapshot {
+  /** Never rejects. A server that does not answer delays the result by a few seconds. */
+  readonly latest: () => Promise<Snapshot>;
+
+  /** `nodes`: the servers through which to poll, best first. */
+  constructor(nodes: () => readonly NodeAddress[]) {
+    this.latest = sharedRead(() => poll(nodes()), snapshotKeepMs);
+  }
+}
+
+async function poll(nodes: readonly NodeAddress[]): Promise<Snapshot> {
+  const read = await readFromAny(nodes, (session) => pollCluster(session));
+  if (read.kind === 'failed') return { kind: 'none', reason: read.reason };
+  if (read.value === null)
+    return { kind: 'none', reason: 'no node is registered; on the master, run pgkeeper add-node' };
+  return { kind: 'polled', cluster: read.value, at: new Date() };
+}
