@@ -27,7 +27,7 @@ test('tolerable faults, one at a time, cause no failover', () => {
 test('a cluster without faults keeps its master when keepalive_count is 1', () => {
   for (const names of ['', 'ANY 1 (n1, n2, n3)']) {
     const settings = { keepaliveTimeMs: 2000, keepaliveCount: 1, leaseTtlMs: 1333 };
-    const quiet = { name: 'quiet', why: '', setting: { nodes: 3, names, settings }, play: () => undefined };
+    const quiet = { name: 'quiet', why: '', setting: { nodes: 3, names, settings }, script: () => undefined };
     assert.equal(perform(quiet, 1, Worker).failure, null, names);
   }
 });

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { mutations, replacementsOf } from './mutations/mutations.js';
-import { scenariosByFolder as plays } from './scenarios/all-scenarios.js';
+import { scenariosByFolder } from './scenarios/all-scenarios.js';
 
 test('the text of every mutation occurs exactly once in its file', () => {
-  const ofScenarios = Object.values(plays).flatMap((group) =>
+  const ofScenarios = Object.values(scenariosByFolder).flatMap((group) =>
     group.flatMap(({ without }) => without?.replacements ?? []),
   );
   const stale = [...mutations.flatMap(replacementsOf), ...ofScenarios].filter(({ file, find }) => {

@@ -10,7 +10,7 @@ import { mutatedCore } from './mutations/mutated-core.js';
 import type { Mutation } from './mutations/mutation.js';
 import { mutations, optionsFor, replacementsOf } from './mutations/mutations.js';
 import { run } from './runs/run.js';
-import { scenarioNamed as playNamed } from './scenarios/all-scenarios.js';
+import { scenarioNamed } from './scenarios/all-scenarios.js';
 import { verdictOf } from './scenarios/scenario.js';
 
 /**
@@ -35,9 +35,9 @@ test('the invariant table of testing.md lists exactly the mutations that exist',
 /** The checker that fired in each run, up to the first one that the mutation expects. */
 type Seen = readonly string[];
 
-function runScenario({ play = '', caughtBy, inModel }: Mutation, workerClass: WorkerClass): Seen {
+function runScenario({ scenario: title = '', caughtBy, inModel }: Mutation, workerClass: WorkerClass): Seen {
   const seen: string[] = [];
-  const scenario = playNamed(play);
+  const scenario = scenarioNamed(title);
   while (seen.length < scenarioSeeds && !caughtBy.includes(seen.at(-1) ?? ''))
     seen.push(verdictOf(scenario, seen.length + 1, workerClass, inModel)?.rule ?? 'nothing');
   return seen;
@@ -65,7 +65,7 @@ for (const [i, mutation] of mutations.entries()) {
     const { workerClass, remove } = await mutatedCore(replacementsOf(mutation));
     try {
       const seen =
-        mutation.play === undefined
+        mutation.scenario === undefined
           ? search(mutation, workerClass, context)
           : runScenario(mutation, workerClass);
       assert.ok(

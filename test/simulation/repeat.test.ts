@@ -35,7 +35,7 @@ test('shrinking finds the smallest set that still fails', () => {
 });
 
 test('a run that breaks a rule is shrunk to one that breaks the same rule with fewer faults', async () => {
-  const mutation = mutationNamed('majority is one less');
+  const mutation = mutationNamed('the majority is one vote too small');
   const mutated = await mutatedCore(replacementsOf(mutation));
   try {
     for (const seed of [...(mutation.seeds ?? []), ...Array.from({ length: 60 }, (_, i) => i + 1)]) {

@@ -1,6 +1,6 @@
 /**
- * The model of src/process/guard.ts and guard-link.ts. The guard is a separate process that kills the server
- * at a deadline. It survives its worker, stops and resumes with the machine, and can be killed.
+ * The model of src/process/guard. The guard is a separate process that kills the server at a deadline.
+ * It survives its worker, stops and resumes with the machine, and can be killed.
  */
 import type { GuardOrder } from '../../../src/core/guard-deadline.js';
 import { holdNames } from '../../../src/core/model/types.js';

@@ -6,40 +6,40 @@ import { type Mutation, mistakenly, one, unconfirmed } from './mutation.js';
 
 export const mutationsOfData: readonly Mutation[] = [
   {
-    name: 'the freeze is skipped: every held node counts as following',
+    name: 're-pointing is skipped, and every held node counts as re-pointed',
     schedule: 'A5',
     replacements: one(
       'core/election/freeze.js',
       'const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));',
       'const here = heldNames;',
     ),
-    play: 'A3 after a power cut',
+    scenario: 'A3 after a power cut',
     caughtBy: ['S2', 'S3'],
   },
   {
-    name: 'a node counts as frozen as soon as it is pointed here, whoever it streams from',
+    name: 'a node counts as re-pointed before it streams from the candidate',
     schedule: 'A7',
     replacements: one(
       'core/election/election-round.js',
       'obs.ballot === epoch && streamsFrom(obs, self)',
       'obs.ballot === epoch',
     ),
-    play: 'A7 blocked replay',
+    scenario: 'A7 blocked replay',
     caughtBy: ['S2', 'S1', 'S3'],
   },
   {
-    name: 'a sync change goes registry first, whatever it changes',
+    name: 'every sync change writes the cluster state first, without the commit hold',
     schedule: 'A1',
     replacements: one(
       'core/replication/sync-plan.js',
       "return { path: 'under-hold', target: desired };",
       "return { path: 'registry-first', target: desired };",
     ),
-    play: 'A1 k is raised',
+    scenario: 'A1 k is raised',
     caughtBy: ['S4', 'S2'],
   },
   {
-    name: 'weakening writes the setting before the registry is on a majority',
+    name: 'sync is weakened before the cluster state is established',
     schedule: 'A1',
     replacements: [
       ...one(
@@ -49,26 +49,26 @@ export const mutationsOfData: readonly Mutation[] = [
       ),
       ...unconfirmed,
     ],
-    play: 'I10 the row',
+    scenario: 'I10 the degraded cluster state reaches',
     caughtBy: ['S4'],
   },
   {
-    name: 'the hold is believed without proof',
+    name: 'the commit hold is trusted without proof',
     schedule: 'A2',
     replacements: one('core/replication/sync-change.js', 'if (answer.proven) {', 'if (true) {'),
-    play: 'A2 a walsender that has not',
+    scenario: 'A2 a walsender that has not',
     caughtBy: ['S4', 'S2'],
   },
   {
     name: 'candidates do not compare their logs',
     replacements: one('core/election/freeze.js', 'const ahead = nodeAhead(k, e);', 'const ahead = null;'),
-    play: 'B1 the node that is ahead',
+    scenario: 'B1 the node that is ahead',
     caughtBy: ['S2', 'S3', 'S5'],
   },
   {
     name: 'logs are compared by timeline number and position alone',
     replacements: one('core/history/ranking.js', 'if (a.epoch !== b.epoch)', 'if (false)'),
-    play: 'A4 the former master',
+    scenario: 'A4 the former master',
     caughtBy: ['S2', 'S3', 'S5', 'L1'],
   },
   {
@@ -78,28 +78,28 @@ export const mutationsOfData: readonly Mutation[] = [
       'registry.syncMembers.length - registry.syncNeeded + 1',
       'registry.syncMembers.length - registry.syncNeeded',
     ),
-    play: 'A1 a member that alone',
+    scenario: 'A1 a member that alone',
     caughtBy: ['S2', 'S3'],
   },
   {
-    name: 'degraded counts as off',
+    name: 'degraded sync is treated as sync off',
     replacements: one(
       'core/history/ranking.js',
       'if (registry.syncWished === 0)',
       'if (registry.syncNeeded === 0)',
     ),
-    play: 'I14 the witness alone',
+    scenario: 'I14 the witness alone',
     caughtBy: ['S2', 'S3'],
   },
   {
-    name: 'real names are set before the epoch is on a majority',
+    name: 'the commit hold is released before the epoch is established',
     schedule: 'A4',
     replacements: one(
       'core/election/new-epoch.js',
       'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
       'if (true)',
     ),
-    play: 'A4 a commit between',
+    scenario: 'A4 a commit between',
     caughtBy: ['S2', 'S3', 'S4', 'S1'],
   },
   {
@@ -120,11 +120,11 @@ export const mutationsOfData: readonly Mutation[] = [
         replace: 'null',
       },
     ],
-    play: 'A4 a commit between',
+    scenario: 'A4 a commit between',
     caughtBy: ['S1', 'S2', 'S3', 'S4'],
   },
   {
-    name: 'the set of the new epoch holds nodes that do not follow',
+    name: 'R of the new epoch includes nodes that were not re-pointed',
     schedule: 'A1',
     replacements: [
       {
@@ -145,11 +145,11 @@ export const mutationsOfData: readonly Mutation[] = [
     ],
     hiddenBy:
       'k members of R must flush the cluster state before it is established or sent to a witness, so a set that is too large only causes a delay. The rule stays because it keeps an epoch from starting degraded without need.',
-    play: 'I15 the new epoch',
+    scenario: 'I15 the new epoch',
     caughtBy: ['S2', 'S4'],
   },
   {
-    name: 'the registry is read before everything is replayed',
+    name: 'the cluster state is read before all WAL is replayed',
     schedule: 'A6',
     replacements: [
       {
@@ -159,7 +159,7 @@ export const mutationsOfData: readonly Mutation[] = [
       },
       { file: 'core/history/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
     ],
-    play: 'A6 k was lowered',
+    scenario: 'A6 k was lowered',
     caughtBy: ['S2', 'S3', 'S4', 'S5'],
   },
   {
@@ -170,13 +170,13 @@ export const mutationsOfData: readonly Mutation[] = [
       'return obs.registry.promotionId !== expected;',
       'return false;',
     ),
-    play: 'A8 two servers',
+    scenario: 'A8 two servers',
     caughtBy: ['S5'],
   },
   {
-    name: 'an epoch that was fought for is fought for again',
+    name: 'the epoch of an earlier election is used again',
     replacements: one('core/election/freeze.js', 'e.epoch = Math.max(known, ...seen) +', 'e.epoch = known +'),
-    play: 'A4 the former master',
+    scenario: 'A4 the former master',
     caughtBy: ['S3', 'S2', 'S5', 'L1'],
   },
   {
@@ -186,49 +186,49 @@ export const mutationsOfData: readonly Mutation[] = [
       'return a.received < b.received ? -1 : a.received > b.received ? 1 : 0;',
       'return 0;',
     ),
-    play: 'B1 the node that is ahead',
+    scenario: 'B1 the node that is ahead',
     caughtBy: ['S2', 'S3', 'S5'],
   },
   {
-    name: 'a new set counts before it has flushed what is there',
+    name: 'a new synchronous set counts before it has flushed the existing WAL',
     schedule: 'A1',
     replacements: one(
       'core/replication/sync-change.js',
       'change.target.members.filter((name) => flushed.has(name)).length >= change.target.needed',
       'true',
     ),
-    play: 'A1 a member that alone',
+    scenario: 'A1 a member that alone',
     caughtBy: ['S4', 'S2'],
   },
   {
-    name: 'two promotions of one timeline number pass for one while neither has a row',
+    name: 'two unrecorded promotions with the same timeline number count as one',
     schedule: 'A8',
     replacements: one(
       'core/history/ranking.js',
       'return made.timeline === ours.timeline && made.epoch === ours.epoch;',
       'return made.timeline === ours.timeline;',
     ),
-    play: 'I17 two nodes are promoted one after the other',
+    scenario: 'I17 two nodes are promoted one after the other',
     caughtBy: ['S5'],
   },
   {
-    name: 'who followed a promotion without a row is of another history',
+    name: 'a node that followed an unrecorded promotion counts as diverged',
     replacements: one(
       'core/history/ranking.js',
       'return made.timeline === ours.timeline && made.epoch === ours.epoch;',
       'return false;',
     ),
-    play: 'I17 the worker dies as its node is promoted',
+    scenario: 'I17 the worker dies as its node is promoted',
     caughtBy: ['L1'],
   },
   {
-    name: 'a node stays behind a promotion that never got its row',
+    name: 'a node keeps following a promotion that was never recorded',
     replacements: one(
       'core/roles/standby.js',
       'else if (followsDeadEnd(k, turn, role, obs)) {',
       'else if (false) {',
     ),
-    play: 'I17 a node followed a promotion',
+    scenario: 'I17 a node followed a promotion',
     caughtBy: ['S5'],
   },
   {
@@ -248,7 +248,7 @@ export const mutationsOfData: readonly Mutation[] = [
     inModel: (cluster) => mistakenly(cluster, 'rejoin-blind'),
     hiddenBy:
       'A node that took part in a later election does not rejoin, and its ballot is checked again once its server has stopped. All three rules stay, because an election may count the node in between.',
-    play: 'I7 a node is',
+    scenario: 'I7 a node is',
     caughtBy: ['S3'],
   },
   {
@@ -261,7 +261,7 @@ export const mutationsOfData: readonly Mutation[] = [
       ),
       ...one('core/replication/membership.js', 'm.pending?.lsn ?? m.establishedLsn', 'm.establishedLsn'),
     ],
-    play: 'I23 two nodes',
+    scenario: 'I23 two nodes',
     caughtBy: ['S1', 'S3'],
   },
   {
@@ -271,11 +271,11 @@ export const mutationsOfData: readonly Mutation[] = [
       'return held.length >= needed && flushing.length >= needed;',
       'return true;',
     ),
-    play: 'I23 a node is removed',
+    scenario: 'I23 a node is removed',
     caughtBy: ['L2'],
   },
   {
-    name: 'no voter goes while a row is held up',
+    name: 'no voter is removed while a cluster state cannot reach a majority',
     replacements: one(
       'core/replication/membership.js',
       'else if (isHeldUp(k, turn, m, registry))',
@@ -294,7 +294,7 @@ export const mutationsOfData: readonly Mutation[] = [
       'if (registry.syncNeeded > 0 && registry.syncMembers.includes(removed.name))',
       'if (false)',
     ),
-    play: 'I24 a node is removed',
+    scenario: 'I24 a node is removed',
     caughtBy: ['L1'],
   },
 ];

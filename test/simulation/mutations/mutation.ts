@@ -31,7 +31,7 @@ export interface Mutation {
    * Part of the name of the scenario (in scenarios/) that exposes the mutation. Use it where random faults
    * hardly ever reach the rule. A scenario stays the same when the model changes, but a seed does not.
    */
-  readonly play?: string;
+  readonly scenario?: string;
   /** Seeds that are known to expose the mutation. They are tried first if there is no scenario. */
   readonly seeds?: readonly number[];
   /** Mutates the model, for a rule that is enforced outside the core. */

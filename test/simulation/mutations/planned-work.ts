@@ -3,7 +3,7 @@ import { cuts, type Mutation, mistakenly, one } from './mutation.js';
 
 export const mutationsOfPlannedWork: readonly Mutation[] = [
   {
-    name: 'a handover does not ask what the target has',
+    name: 'a handover does not check that the target has all WAL',
     replacements: one('core/switchover/switchover-stop.js', 'shown.received > end', 'true'),
     caughtBy: ['S2'],
     nodes: 3,
@@ -15,7 +15,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     seeds: [47],
   },
   {
-    name: 'clients that somebody else paused are not resumed',
+    name: 'clients that an earlier worker paused are not resumed',
     replacements: one('core/switchover/switchover.js', "enter(k, m.handover, 'resume');", ';'),
     caughtBy: ['L1'],
     nodes: 3,
@@ -29,7 +29,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     name: 'a server that is stopped for a handover can be started as a master',
     replacements: [],
     inModel: (cluster) => mistakenly(cluster, 'handover-unmarked'),
-    play: 'I28 a supervisor starts',
+    scenario: 'I28 a supervisor starts',
     caughtBy: ['S2'],
   },
   {
@@ -43,7 +43,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     seeds: [53],
   },
   {
-    name: 'a candidate does not mind a pause',
+    name: 'a candidate ignores a pause',
     replacements: one(
       'core/model/plan.js',
       'return registry.master !== name && !isHandedTo(registry, name);',

@@ -13,11 +13,11 @@ export const mutationsOfVotes: readonly Mutation[] = [
     hiddenBy:
       'With sync off, a candidate waits for proof that the old lease has ended. That proof rests on this rule.',
     unguarded: true,
-    play: 'I1 the answer',
+    scenario: 'I1 the answer',
     caughtBy: ['S1'],
   },
   {
-    name: 'a master needs no majority to go on',
+    name: 'a master continues without a majority',
     replacements: [
       {
         file: 'core/lease/lease.js',
@@ -37,18 +37,18 @@ export const mutationsOfVotes: readonly Mutation[] = [
     kinds: cuts,
   },
   {
-    name: 'a server that has just started gives its vote to anybody',
+    name: 'the vote of a server that has just started counts at once',
     schedule: 'A10',
     replacements: [
       ...one('core/lease/lease.js', 'if (birthAgeMs >= k.settings.leaseTtlMs)', 'if (birthAgeMs >= 0)'),
       ...sightsAlone,
     ],
     unguarded: true,
-    play: 'A10 a voter restarts',
+    scenario: 'A10 a voter restarts',
     caughtBy: ['S1', 'S3'],
   },
   {
-    name: 'majority is one less',
+    name: 'the majority is one vote too small',
     replacements: one(
       'core/lease/lease.js',
       'Math.floor(voters.length / 2) + 1',
@@ -59,18 +59,18 @@ export const mutationsOfVotes: readonly Mutation[] = [
     kinds: cuts,
   },
   {
-    name: 'a lapsed master with sync off goes on',
+    name: 'with sync off, a master continues after its lease has lapsed',
     replacements: one(
       'core/roles/master.js',
       'function lapse(k, turn, m) {',
       'function lapse(k, turn, m) {\n    if ((k.registry?.syncNeeded ?? 0) === 0) return releaseVotes(k, turn);',
     ),
     unguarded: true,
-    play: 'A10 a voter restarts',
+    scenario: 'A10 a voter restarts',
     caughtBy: ['S1'],
   },
   {
-    name: 'votes are given back before the server is dead',
+    name: 'votes are released before the server has stopped',
     schedule: 'B3',
     replacements: [
       ...one(
@@ -81,47 +81,47 @@ export const mutationsOfVotes: readonly Mutation[] = [
       ...sightsAlone,
     ],
     unguarded: true,
-    play: 'B3 the votes',
+    scenario: 'B3 the votes',
     caughtBy: ['S1', 'S3'],
   },
   {
     name: 'refused connections are enough for a fast failover with sync off',
     replacements: noWait,
-    play: 'A12 the voters end',
+    scenario: 'A12 the voters end',
     caughtBy: ['S1', 'S3'],
   },
   {
-    name: 'a master that was silent for T has no lease',
+    name: 'silence for T counts as proof that the lease has ended',
     replacements: noProof,
-    play: 'I21 a silent master renews its vote again',
+    scenario: 'I21 a silent master renews its vote again',
     caughtBy: ['S1'],
   },
   {
     name: 'a vote is renewed under a notice',
     replacements: noticeUnheeded.replacements,
-    play: 'I21 a late renewal of the master',
+    scenario: 'I21 a late renewal of the master',
     caughtBy: ['S1'],
   },
   {
-    name: 'a node leaves for a rejoin while a majority counts on its vote',
+    name: 'a node starts a rejoin while the majority needs its vote',
     replacements: one(
       'core/roles/leaving.js',
       'if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0)',
       'if (true)',
     ),
-    play: 'I17 a node is to be brought back while',
+    scenario: 'I17 a node needs a rejoin while',
     caughtBy: ['L2'],
   },
   {
-    name: 'two of three leave for a rejoin at once',
+    name: 'two of three nodes start a rejoin at once',
     replacements: one('core/roles/coming-back.js', 'if (isMissed(k, turn, stray))', 'if (false)'),
-    play: 'I17 two of three',
+    scenario: 'I17 two of three',
     caughtBy: ['L1'],
   },
   {
-    name: 'a vote that is not renewed any more counts when another is given back',
+    name: 'a master relies on an overdue vote when it releases another',
     replacements: one('core/lease/lease.js', 'k.now - vote.renewedAt <= vote.ttlMs / 2', 'true'),
-    play: 'I17 a node is to be brought back, and',
+    scenario: 'I17 a node needs a rejoin, and',
     caughtBy: ['L2'],
   },
   {
@@ -137,11 +137,11 @@ export const mutationsOfVotes: readonly Mutation[] = [
     ],
     hiddenBy:
       'A standby outside an election frees the vote of its local server. Both rules stay, because only the first frees all votes at once.',
-    play: 'B4 a blocked candidate',
+    scenario: 'B4 a blocked candidate',
     caughtBy: ['L1'],
   },
   {
-    name: 'the own server votes for its worker however young it is',
+    name: 'the vote of the local server counts at once after any restart',
     schedule: 'A10',
     replacements: [
       ...one(
@@ -152,7 +152,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       ...sightsAlone,
     ],
     unguarded: true,
-    play: 'A10 a node restarts',
+    scenario: 'A10 a node restarts',
     caughtBy: ['S1', 'S3'],
   },
   {
@@ -163,14 +163,14 @@ export const mutationsOfVotes: readonly Mutation[] = [
       'if (false)',
     ),
     unguarded: true,
-    play: 'I2 sync off: the machine of the master sleeps',
+    scenario: 'I2 sync off: the machine of the master sleeps',
     caughtBy: ['S1'],
   },
   {
     name: 'no guard',
     schedule: 'A11',
     replacements: noGuard,
-    play: 'A11 the same with sync off',
+    scenario: "A11 sync off: the master's worker is killed",
     caughtBy: ['S1'],
   },
   {
@@ -185,17 +185,17 @@ export const mutationsOfVotes: readonly Mutation[] = [
       ),
       ...sightsAlone,
     ],
-    play: 'A11 the same with sync off',
+    scenario: "A11 sync off: the master's worker is killed",
     caughtBy: ['S1'],
   },
   {
     name: 'a claim that holds the votes again leaves the guard its old deadline',
     replacements: one('core/guard-deadline.js', 'return isNobodyElse(k, role, graceMs > 0)', 'return false'),
-    play: 'I22 a worker that is started again has its votes',
+    scenario: 'I22 a worker that is started again has its votes',
     caughtBy: ['L2'],
   },
   {
-    name: 'a master with sync on goes on without the lease',
+    name: 'with sync on, a master continues without the lease',
     replacements: [
       ...one(
         'core/roles/master.js',
@@ -208,44 +208,44 @@ export const mutationsOfVotes: readonly Mutation[] = [
     hiddenBy:
       'A master fences its server when it sees a newer epoch, and claims again when a change reaches no majority. All three rules stay, because until then it would make changes without the lease.',
     unguarded: true,
-    play: 'I20 the master is cut off',
+    scenario: 'I20 the master is cut off',
     caughtBy: ['S1', 'S2', 'S3', 'S4', 'L1'],
   },
   {
-    name: 'a vote is forgotten and not given back while a statement runs',
+    name: 'the release of a vote is dropped while a statement runs',
     schedule: 'B8',
     replacements: one(
       'core/lease/lease.js',
       'link.releasing = !sendRelease(k, turn, link);',
       'sendRelease(k, turn, link);',
     ),
-    play: 'A4 the former master',
+    scenario: 'A4 the former master',
     caughtBy: ['L1', 'L2'],
   },
   {
-    name: 'a claim that waited under hold has no guard when it is established',
+    name: 'a claim that waited under the commit hold does not arm the guard',
     replacements: one(
       'core/guard-deadline.js',
       "role.phase !== 'establish' &&\n                role.phase !== 'names'",
       'true',
     ),
-    play: 'I22 a promotion that waited',
+    scenario: 'I22 a promotion that waited',
     caughtBy: ['S1'],
   },
   {
-    name: 'of two masters that see each other none gives way',
+    name: 'neither of two masters that see each other steps down',
     replacements: one('core/roles/master.js', 'if (isOverruled(k, own.obs)) {', 'if (false) {'),
-    play: 'I25 two nodes alone',
+    scenario: 'I25 two nodes alone',
     caughtBy: ['L1'],
   },
   {
-    name: 'two nodes are a pair while their only witness is replaced',
+    name: 'the two-node quorum rule applies while the only witness is replaced',
     replacements: one('core/lease/lease.js', 'isPair ?', 'true ?'),
-    play: 'I1 the only witness',
+    scenario: 'I1 the only witness',
     caughtBy: ['S1', 'S3'],
   },
   {
-    name: 'an operator gives up voters that were seen a moment ago',
+    name: 'a failover request excludes voters that answered a moment ago',
     replacements: [
       ...one(
         'core/election/failover-request.js',
@@ -258,13 +258,13 @@ export const mutationsOfVotes: readonly Mutation[] = [
         'registry.syncNeeded > 0',
       ),
     ],
-    play: 'I6 an operator accepts',
+    scenario: 'I6 an operator accepts',
     caughtBy: ['S1', 'S2'],
   },
   {
-    name: 'of two nodes that an operator goes on with each is a majority',
+    name: 'each of the two nodes left by a forced failover is a majority alone',
     replacements: one('core/lease/lease.js', 'if (isForced(k))', 'if (false)'),
-    play: 'I6 two operators',
+    scenario: 'I6 two operators',
     caughtBy: ['S1', 'S5'],
   },
 ];

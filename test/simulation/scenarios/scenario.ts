@@ -29,7 +29,7 @@ export interface Scenario {
   /** What makes the situation dangerous, or what would go wrong without the rule. */
   readonly why: string;
   readonly setting: Setting;
-  play(stage: Stage): void;
+  script(stage: Stage): void;
   /** Absent if the model or an adapter carries the rule, or if a mutation names this scenario. */
   readonly without?: Without;
   readonly knownGap?: KnownGap;
@@ -65,7 +65,7 @@ export function perform(
     stage.begin();
     stage.say(scenario.name);
     try {
-      scenario.play(stage);
+      scenario.script(stage);
     } catch (error) {
       if (!(error instanceof StepTimedOut)) throw error;
       missed = error.message;
@@ -100,7 +100,7 @@ export function verdictOf(
   };
   ignoringFailure(() => {
     stage.begin();
-    scenario.play(stage);
+    scenario.script(stage);
   });
   if (violations.length === 0) ignoringFailure(() => stage.finish());
   return violations[0] ?? null;

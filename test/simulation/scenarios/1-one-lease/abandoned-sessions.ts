@@ -84,7 +84,7 @@ export const abandonedSessions: readonly Scenario[] = [
     name: 'I21 a candidate loses its sessions, is promoted through new ones, and the voters reset those',
     why: 'the abandoned sessions are old, hold no lock, and were used a moment ago',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => {
         losesItsVotes(stage);
         stage.host('n3').resumeWorker();
@@ -98,7 +98,7 @@ export const abandonedSessions: readonly Scenario[] = [
     name: 'I21 a candidate loses its sessions, becomes master through new ones, and the voters then reset those',
     why: 'the node is no rival any more, and passes for a master that has released its votes',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => stage.host('n3').resumeWorker());
       electedOnNewSessions(stage, 'master-ready');
       writesOn(stage, ['n2'], 400);
@@ -114,7 +114,7 @@ export const abandonedSessions: readonly Scenario[] = [
     name: "I21 a master retakes a stray standby's vote in a new session, releases other votes, and the new session is reset",
     why: 'the abandoned session on that standby is old, holds no lock, and was used a moment ago',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play: (stage) =>
+    script: (stage) =>
       whileVotesAreLeftInTurn(stage, 20, () => {
         stage.setPaths(['n1'], ['n2', 'n3'], 'reject');
         stage.run(25);
@@ -134,7 +134,7 @@ export const abandonedSessions: readonly Scenario[] = [
     name: 'I21 a master releases the votes of stray standbys in turn, and regains one that the candidate took and lost',
     why: 'the master has released a majority of the votes, but never all at once, so its lease had no gap',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play: (stage) =>
+    script: (stage) =>
       whileVotesAreLeftInTurn(stage, 200, () => {
         stage.host('n2').resumeWorker();
         stage.until('n2 has the vote of n3', () => holderOf(stage, 'n3') === 'n2', 200);
@@ -157,7 +157,7 @@ export const abandonedSessions: readonly Scenario[] = [
     name: 'I21 a promoted node whose cluster state reaches nobody renews its votes, and only its abandoned sessions survive a reset',
     why: 'its worker still has a session on each voter, and the last contact that was seen is one renewal too old',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'], settings: { leaseTtlMs: 13_000 } },
-    play(stage) {
+    script(stage) {
       const voters = ['n4', 'n5'];
       stage.run(20_000);
       for (const name of voters) leaveSession(stage, name, 'n2');

@@ -31,7 +31,7 @@ export const changedMajorities: readonly Scenario[] = [
     name: 'I21 a worker that has hung gives up a lost majority, while the master still believes in its vote',
     why: "the worker's own hang is no silence of the master, and the lease rests on a remaining voter",
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       acceptsAnyLoss(stage);
       stage.powerOff('n3');
       stage.host('n2').stallWorker();
@@ -63,7 +63,7 @@ export const changedMajorities: readonly Scenario[] = [
     name: 'I21 two voters were removed, and the candidate replays that only after it has waited for the lease',
     why: 'its notices have expired on a majority of the former voters only',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const goOn = ['n2', 'n3', 'n4', 'n5'].map((name) => pausesReplay(stage.server(name)));
       stage.cut('n2', ['n1', 'n3', 'n4', 'n5']);
       removeNode(stage, 'n5');
@@ -98,7 +98,7 @@ export const changedMajorities: readonly Scenario[] = [
     name: "I21 data loss is accepted, the master's worker hangs, and a voter's clock jumps forward",
     why: "with sync on, the master's server keeps running for T, not for lease_ttl",
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       acceptsAnyLoss(stage);
       stage.cut('n2', ['n1', 'n3']);
       stage.run(25_000);

@@ -10,7 +10,7 @@ export const clockJumps: readonly Scenario[] = [
     name: "I21 sync off: a voter's clock jumps forward just after the master has renewed there and is cut off",
     why: "the master's last contact seems an hour old, and its session seems to have ended long after that",
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { leaseTtlMs: 14_000 } },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       untilContact(stage, 'n2', 'n3');
       stage.cut('n1', 'n2');
@@ -31,7 +31,7 @@ export const clockJumps: readonly Scenario[] = [
     name: "I21 sync off: a voter's clock jumps forward by 2 s while the master is silent, and the master renews once more",
     why: 'the master seems to have been silent for 2 s longer than it was',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(40_000);
       // Repeat until n2's next poll comes less than a second after a contact of n1. A new session shifts n2's
@@ -54,7 +54,7 @@ export const clockJumps: readonly Scenario[] = [
     name: "I21 sync off: a voter's clock jumps forward by 200 ms, and the master renews at the last moment",
     why: 'by that clock the vote has already expired',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(40_000);
       // Repeat until n1's local vote lasts as long as its vote on the witness.
@@ -73,7 +73,7 @@ export const clockJumps: readonly Scenario[] = [
     name: 'I1 sync off: lease_ttl is raised from 600 ms to 10 s under a healthy master',
     why: 'the votes keep their old lifetime, and the new margin is nearly all of it',
     setting: { nodes: 3, names: '', settings: { leaseTtlMs: 600 } },
-    play(stage) {
+    script(stage) {
       for (const { name } of stage.cluster.hosts) setLeaseTtl(stage, name, 10_000);
       stage.run(20_000);
       stage.expectNotDecided('lease-lapsed');
@@ -92,7 +92,7 @@ export const clockJumps: readonly Scenario[] = [
     name: 'I2 sync off: the machine of the master sleeps through a failover, and wakes up behind a partition',
     why: 'by its monotonic clock the lease has just been renewed',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { leaseTtlMs: 14_000 } },
-    play(stage) {
+    script(stage) {
       stage.writeThrough('n1');
       const since = stage.now;
       stage.isolate('n1');
@@ -106,7 +106,7 @@ export const clockJumps: readonly Scenario[] = [
     name: 'I21 sync off: lease_ttl is lowered on one node only, and a node that is elected before it is cut off',
     why: 'the elected node still has the longer lease',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const n3 = stage.host('n3');
       n3.settings = { ...n3.settings, leaseTtlMs: 2000 };
       n3.killWorker();

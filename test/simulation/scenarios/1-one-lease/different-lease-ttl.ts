@@ -11,7 +11,7 @@ export const differentLeaseTtl: readonly Scenario[] = [
     name: 'I21 lease_ttl is lowered on the standby only, the master renews at its own pace, and its session is reset',
     why: 'by the shorter lease_ttl, no renewal could arrive in that session any more',
     setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 14_000 } },
-    play(stage) {
+    script(stage) {
       setLeaseTtl(stage, 'n2', 2000);
       stage.run(20_000);
       untilContact(stage, 'n1', 'w1');
@@ -29,7 +29,7 @@ export const differentLeaseTtl: readonly Scenario[] = [
     name: "I21 lease_ttl is lowered on the standby only, the master's worker hangs and then renews, and its session is reset",
     why: 'by the shorter lease_ttl, no renewal could arrive in that session any more',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       setLeaseTtl(stage, 'n2', 5000);
       stage.run(20_000);
       untilContact(stage, 'n1', 'w1');
@@ -45,7 +45,7 @@ export const differentLeaseTtl: readonly Scenario[] = [
     name: "I21 lease_ttl is lowered everywhere, the master's worker hangs before its next renewal, renews, and is reset",
     why: 'its server shows the shorter lease_ttl, but its vote still has the longer one',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       untilContact(stage, 'n1', 'w1');
       stage.run(5);
       for (const name of ['n1', 'n2']) setLeaseTtl(stage, name, 8000);

@@ -67,7 +67,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     name: 'I21 one node is elected by a cluster state with sync off, and the next by the one that switches sync on',
     why: 'the first node was promoted without the commit hold',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       switchesOnAlone(stage);
       electsTwo(stage);
     },
@@ -81,7 +81,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     name: 'I8 the cluster state that switches sync on reaches a candidate after it has decided',
     why: 'the next candidate finds sync configured on the only voter that both have held',
     setting: { nodes: 7, names: '', neverMaster: ['n3', 'n4', 'n5', 'n6', 'n7'] },
-    play(stage) {
+    script(stage) {
       const first = ['n2', 'n4', 'n5'];
       stage.cut(['n6', 'n7'], first);
       stage.at('n2', 'promoting', () => {
@@ -108,7 +108,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     name: 'I29 a standby that was promoted in psql meets one that has not replayed the pause',
     why: 'the promoted standby has the later timeline, and its own cluster state has no pause',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.isolate('n2');
       stage.server('n2').recovery.requestPromotion();
       stage.run(40_000);
@@ -133,7 +133,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     name: 'I21 a node with a changed address is elected, and the next one by a cluster state in which the first has no vote',
     why: 'that cluster state was on no majority',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.at('n1', 'voter-removed', () => stage.isolate('n1'));
       changeNodes(stage, (nodes) =>
         nodes.map((node) =>
@@ -160,7 +160,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       neverMaster: ['n3'],
       settings: { fencingCommand: true },
     },
-    play(stage) {
+    script(stage) {
       votesByUnreplicatedState(stage);
       // Wait until n1 has been silent for so long that no node takes it for a rival.
       for (const name of ['n2', 'n4']) stage.host(name).hookWorks = false;
@@ -187,7 +187,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     name: 'I23 a new node is elected and stays master, by a cluster state in which it has no vote',
     why: 'its epoch takes the voters from the cluster state in force',
     setting: { nodes: 4, names: '', neverMaster: standbys },
-    play(stage) {
+    script(stage) {
       votesByUnreplicatedState(stage);
       stage.untilMaster('n4');
       stage.until('n4 votes', () => stage.row('n4').voters.length === 4);
@@ -202,7 +202,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       neverMaster: ['n3'],
       settings: { fencingCommand: true },
     },
-    play(stage) {
+    script(stage) {
       const { world } = stage.cluster;
       const n2 = stage.host('n2');
       switchesOnAlone(stage);

@@ -80,7 +80,7 @@ export const duplicateNodeNames: readonly Scenario[] = [
     name: 'I21 the worker of a replaced host keeps running, and the master with the same node name has its votes reset',
     why: 'the old worker would resign for a server that is not its own',
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       leadsBesideOldWorker(stage);
       stage.cut('n3', others);
       stage.setPaths(others, ['n3'], 'reject');
@@ -98,7 +98,7 @@ export const duplicateNodeNames: readonly Scenario[] = [
     name: 'I21 the worker of a replaced host keeps running, and the master with the same node name loses one session',
     why: "each of the master's vote requests would find the old worker's resignation again",
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       leadsBesideOldWorker(stage);
       stage.forgetDecisions();
       endHolder(stage, 'n2');
@@ -112,7 +112,7 @@ export const duplicateNodeNames: readonly Scenario[] = [
     name: 'I21 the worker of a replaced host keeps running, and the master with the same node name loses power',
     why: "the old worker's polls pass for those of the master",
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       leadsBesideOldWorker(stage);
       stage.powerOff('n3');
       mustServe(stage, 120_000);

@@ -122,7 +122,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 a promotion takes seconds, and the worker that requested it is killed',
     why: 'the server is still in recovery when the next master is elected, and leaves recovery anyway',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.server('n1').startFails = true;
       promotedLate(stage, 'n2', { lateMs: 5000 });
     },
@@ -136,7 +136,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 a promotion is slow, and the restarted worker finds its server still in recovery',
     why: 'the new worker would stand down the guard, and only the guard stops that server in time',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       promotedLate(stage, 'n2', { lateMs: 20_000, againMs: 200, meanwhile: () => stage.isolate('n2') });
     },
     without: {
@@ -153,7 +153,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 a worker restarts during a slow promotion, after the first WAL file of the new timeline was created',
     why: 'the server already shows the new timeline number, so no promotion seems to be pending',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       hasNextFile(stage, 1);
     },
     without: {
@@ -166,7 +166,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 a worker restarts during a slow promotion that skips a timeline number',
     why: 'a promotion takes the first number without a history file (P32), which is not the announced one',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       hasNextFile(stage, 2);
     },
     without: {
@@ -179,7 +179,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 the former master is slow to be promoted again, and its restarted worker stands for election at once',
     why: 'the new worker has requested no promotion, so it would stand down the guard',
     setting: { nodes: 3, names: '', settings: { fastFailover: false } },
-    play(stage) {
+    script(stage) {
       promotedLate(stage, 'n1', { lateMs: 25_000, againMs: 200, meanwhile: () => stage.isolate('n1') });
     },
     without: {
@@ -199,7 +199,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 a node that was asked to promote is removed before it has left recovery',
     why: 'a removed node gets its own standby names back and its guard stands down, so it would acknowledge beside the master',
     setting: { nodes: 5, names: 'ANY 1 (n3, n4)', onlyOnMaster: true, neverMaster: ['n3', 'n4'] },
-    play(stage) {
+    script(stage) {
       const goOn = waitsToPromote(stage.server('n2').recovery);
       asksAndDies(stage, 'n2');
       stage.powerOff('n1');
@@ -218,7 +218,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I21 a standby is asked to promote while its postmaster hangs',
     why: 'its vote is free and the request does not show yet, so the next candidate would not wait for its lease',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(20_000);
       const goOn = waitsToPromote(stage.server('n2').recovery);
@@ -237,7 +237,7 @@ export const latePromotions: readonly Scenario[] = [
     name: 'I17 with sync on, a standby is asked to promote while its postmaster hangs',
     why: 'the next candidate would overwrite the record of which election that timeline belongs to',
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n2');
       const goOn = waitsToPromote(server.recovery);
       hangsAsAsked(stage, 'n2', 2000);

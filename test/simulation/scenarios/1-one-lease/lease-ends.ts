@@ -38,7 +38,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I1 the answer to a renewal comes late, and the master is then cut off',
     why: 'the voter counts from the moment at which it was asked, long before its answer arrived',
     setting: { nodes: 3, names: '', settings: { leaseTtlMs: 14_900 } },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', 'n2');
       stage.run(16_000);
       stopsStreaming(stage, 'n3');
@@ -62,7 +62,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I4 the lease has ended, and stopping the server takes long',
     why: 'the worker keeps its remaining votes, so no other node is elected meanwhile',
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       for (const name of ['n2', 'n3', 'n4']) stopsStreaming(stage, name);
       stage.writeAll();
       stage.run(1000);
@@ -75,10 +75,10 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a node is to be brought back while the master needs its vote',
+    name: 'I17 a node needs a rejoin while the master needs its vote',
     why: 'a server that is rewound or copied has no vote to give',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cluster.watcher.steady = true;
       stage.cut('n1', 'n2');
       stage.run(16_000);
@@ -93,10 +93,10 @@ export const leaseEnds: readonly Scenario[] = [
     },
   },
   {
-    name: 'I17 a node is to be brought back, and the vote that would replace its own is about to expire',
+    name: 'I17 a node needs a rejoin, and the vote that would replace its own is about to expire',
     why: 'the master cannot count on a vote that is no longer renewed when it releases another one',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cluster.watcher.steady = true;
       stage.cut('n1', 'n2');
       stage.run(6000);
@@ -117,7 +117,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I18 a supervisor restarts the server while its worker is fencing it',
     why: 'some milliseconds lie between killing the processes and writing the fence',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       const { server } = stage.host('n1');
       const crash = server.crash.bind(server);
@@ -138,7 +138,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I20 the master is cut off while sync is on',
     why: 'unacknowledged commits wait, and the master is fenced before it sees the others again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.isolate('n1');
       stage.untilDecision('n1', 'lease-lapsed');
@@ -153,7 +153,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I21 one standby lost the master long ago, and another one saw it until now',
     why: 'the lease was renewed as long as any standby saw the master',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut('n1', 'n2');
       stage.run(30_000);
@@ -170,7 +170,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I22 a worker that is started again has its votes before T, but its polls finish after T',
     why: 'a worker with a majority of the votes may keep its server, however loaded the machines are',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.cluster.watcher.steady = true;
       startsAgainLate(stage, 300);
       stage.run(3000);
@@ -184,7 +184,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I22 a promotion that waited under the commit hold is established, and its worker hangs at once',
     why: 'the server acknowledges from then on, so the guard must be armed before',
     setting: { nodes: 5, names: '', neverMaster: ['n5'] },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       stage.writeAll();
       let takesThem = () => {};
@@ -211,7 +211,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I23 two nodes are removed one after the other during a partition',
     why: 'a majority of the remaining three may share no voter with a majority of the five',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut(['n1', 'n2'], ['n3', 'n4', 'n5']);
       removeNodes(stage, 'n4', 'n5');
@@ -224,7 +224,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I23 a node is removed while two others are lost',
     why: 'without that node the master has no majority',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cluster.watcher.steady = true;
       stage.cut(['n1', 'n4', 'n5'], ['n2', 'n3']);
       stage.run(16_000);
@@ -240,7 +240,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I24 a node is removed that is the only member of R with a commit, and the master then dies',
     why: 'a candidate would wait in vain for a node that is no voter',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.stallStream('n2');
       const commit = stage.writeThrough('n1');
       stage.run(100);
@@ -258,7 +258,7 @@ export const leaseEnds: readonly Scenario[] = [
     name: 'I25 two nodes alone in a cluster have both become master, and see each other again',
     why: 'no majority decides between them: the newer epoch does',
     setting: { nodes: 2, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', 'n2');
       stage.until('both take writes', () => stage.cluster.writable.length === 2);
       stage.run(5000);

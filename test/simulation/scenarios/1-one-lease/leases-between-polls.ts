@@ -43,7 +43,7 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     name: 'I21 the former master is promoted again between two polls of the witness, and its worker dies',
     why: 'only the ballot shows that its worker was there',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       isBackAfterPoll(stage, 'w1');
       workerDiesAsPromoted(stage);
       writesOn(stage, ['n1', 'n2'], 30_000, undefined, 100);
@@ -54,7 +54,7 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     name: 'I21 the former master is promoted again between two polls of a node, loses its worker, and is cut off again',
     why: 'on a node, the ballot shows which candidate wrote it',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       isBackAfterPoll(stage, 'n3');
       workerDiesAsPromoted(stage);
       stage.run(2);
@@ -67,7 +67,7 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     name: 'I21 the former master starts a new epoch between two polls of its voter, loses its worker, and is cut off again',
     why: 'only the cluster state of that epoch shows that its worker was there',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       isBackAfterPoll(stage, 'n3');
       stage.untilDecision('n1', 'master-ready', 4000);
       stage.host('n1').killWorker();
@@ -88,7 +88,7 @@ export const leasesBetweenPolls: readonly Scenario[] = [
     name: 'I21 a switchover target sees the old master as a standby, and hangs until the handover is cancelled',
     why: 'the newest cluster state shows no handover any more, and the poll dates from the handover',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       const { server } = stage.host('n1');
       stage.at('n1', 'handing-over', () => stage.resetStream('n2'));

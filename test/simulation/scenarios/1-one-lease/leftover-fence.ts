@@ -38,7 +38,7 @@ export const leftoverFence: readonly Scenario[] = [
     name: 'I21 a master with pg_keeper.fenced still set hands over, a supervisor starts its server, and the handover is cancelled',
     why: 'the setting does not tell other nodes whether this standby will stay one',
     setting: { nodes: 5, names: '', neverMaster: others },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       leadsAgainWithFenceSet(stage);
       stage.at('n1', 'handing-over', () => acceptsNoSessions(stage, 'n2', others));

@@ -22,7 +22,7 @@ export const lockBehaviour: readonly Scenario[] = [
     name: "A9 a candidate asks for a witness's vote in another database than the one in which the master holds it",
     why: 'PostgreSQL grants the same key once in each database',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       landsInOtherDatabase(stage, 'n2', 'w1');
       stage.run(5000);
       stage.cut('n1', 'n2');
@@ -42,7 +42,7 @@ export const lockBehaviour: readonly Scenario[] = [
     name: 'B7 the master dies in a migration that has locked node_info',
     why: 'its standbys keep that lock until one of them is promoted',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const standbys = ['n2', 'n3'];
       const commit = stage.writeThrough('n1');
       for (const name of standbys) stage.server(name).recovery.nodeInfoIsLocked = true;
@@ -62,7 +62,7 @@ export const lockBehaviour: readonly Scenario[] = [
     name: "B8 a candidate's vote request fails after the lock was taken",
     why: 'the lock survives the error, and its holder does not know that it has it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.host('n2').triesFailOn = 'n3';
       stage.powerOff('n1');
       stage.untilMaster('n3');

@@ -10,7 +10,7 @@ export const missingResignations: readonly Scenario[] = [
     name: "I21 the master's host boots as a standby, and an operator stops that server soon after its worker started",
     why: 'that worker is never silent, and has not seen a standby for T',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       stage.run(20_000);
       stage.powerOff('n1');
@@ -35,7 +35,7 @@ export const missingResignations: readonly Scenario[] = [
     name: 'I21 the worker of a master with priority 0 dies in a handover, and a supervisor restarts server and worker',
     why: 'that standby is not fenced, does not stand, and its worker is never silent',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(20_000);
       n1.settings = { ...n1.settings, priority: 0 };

@@ -46,7 +46,7 @@ export const notices: readonly Scenario[] = [
     name: "I26 the master's worker hangs until notice is given, and is back in time",
     why: 'its renewals count for nothing while the notices stand',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.host('n1').stallWorker();
       for (const giver of standbys) untilNotice(stage, giver, standbys);
       stage.host('n1').resumeWorker();
@@ -64,7 +64,7 @@ export const notices: readonly Scenario[] = [
     name: "I26 the master's worker is back in time, but the worker that gave notice hangs",
     why: 'nobody withdraws those notices',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.host('n1').stallWorker();
       untilNotice(stage, 'n2', standbys);
       stage.host('n2').stallWorker();
@@ -81,7 +81,7 @@ export const notices: readonly Scenario[] = [
     name: "I26 the master's worker restarts, and notice is given on one voter meanwhile",
     why: 'without all votes its claim would start a new epoch',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.host('n1').killWorker();
       stage.run(10);
       stage.host('n2').hint();
@@ -99,7 +99,7 @@ export const notices: readonly Scenario[] = [
     name: 'I21 a master retakes a vote under a notice, and that session is reset before the next poll',
     why: 'nobody has seen that session',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', 'n2');
       stage.run(20_000);
       untilContact(stage, 'n1', 'n3');
@@ -124,7 +124,7 @@ export const notices: readonly Scenario[] = [
     name: 'I21 lease_ttl is raised on a master that the candidate cannot see, and its vote is reset under the notice',
     why: 'the notice would expire by the previous lease_ttl',
     setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 4000 } },
-    play(stage) {
+    script(stage) {
       stage.host('n2').stallWorker();
       setLeaseTtl(stage, 'n1', 14_000);
       restartWorker(stage);
@@ -143,7 +143,7 @@ export const notices: readonly Scenario[] = [
     name: "I21 a voter's clock jumps forward after the master's last contact, and the vote is reset under the notice",
     why: 'by that clock T is over',
     setting: { nodes: 2, witnesses: 1, names: '', settings: { leaseTtlMs: 14_000 } },
-    play(stage) {
+    script(stage) {
       setLeaseTtl(stage, 'n2', 2000);
       stage.run(5000);
       fallsSilent(stage);
@@ -160,7 +160,7 @@ export const notices: readonly Scenario[] = [
     name: 'I21 the session with a notice is reset, and the master renews there once more before it is reset too',
     why: 'the notice in the next session is a new notice',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       fallsSilent(stage);
       untilNotice(stage, 'n2', ['w1']);
       stage.run(3500);
@@ -183,7 +183,7 @@ export const notices: readonly Scenario[] = [
     name: 'I21 a master falls silent for good, and the first rounds of the election come too early',
     why: 'releasing the votes must leave the notices in place',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       fallsSilent(stage);
       stage.untilDecision('n2', 'master-ready', 17_000);
     },

@@ -28,7 +28,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: 'I21 the votes of a master are reset, and stopping its server takes long',
     why: 'its worker is back on the voters at once, without the locks, and its server still acknowledges',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       for (const name of ['n2', 'n3']) stopsStreaming(stage, name);
       stage.writeAll();
       stage.run(1000);
@@ -50,7 +50,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: "I21 the master's worker restarts just as a standby that cannot reach the master stands for election",
     why: 'during its claim the worker has sessions without the locks, and its server acknowledges',
     setting: { nodes: 4, names: '', neverMaster: ['n3', 'n4'] },
-    play(stage) {
+    script(stage) {
       const voters = ['n2', 'n3', 'n4'];
       takesNoStandby(stage.server('n1'));
       stage.writeAll();
@@ -75,7 +75,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: 'I21 sync is switched off, and the standbys have received that cluster state but not replayed it',
     why: 'by the replayed cluster state the master needs the standbys, but by the one in force it acknowledges alone',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       acceptsNoSessions(stage, 'n1');
       stage.run(16_000);
@@ -98,7 +98,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: 'I21 sync is switched off unknown to most standbys, and the first node elected afterwards is cut off and has its votes reset',
     why: 'by the cluster state in force that node acknowledged at once, and only its ballot shows that',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const late = ['n3', 'n4', 'n5'];
       acceptsNoSessions(stage, 'n1');
       acceptsNoSessions(stage, 'n2', ['n1']);
@@ -129,7 +129,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: 'I21 a node that has long been unreachable is elected, is cut off, and has its votes reset',
     why: 'its worker could connect out all the time, and held the votes until now',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       acceptsNoSessions(stage, 'n2', ['n1']);
       stage.run(16_000);
@@ -152,7 +152,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: 'I21 a hung standby wakes up just after the master was cut off',
     why: 'that standby has not seen the master for long, but the other one did until now',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       const { server } = stage.host('n2');
       server.freeze();
@@ -175,7 +175,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: 'I21 the ballots of a candidate are lost in transit, and another candidate stands for the same epoch',
     why: 'the ballots on the voters belong to the rival, which may have been promoted and held the votes until now',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       stage.powerOff('n1');
       stage.writeAll();
@@ -206,7 +206,7 @@ export const releasedLeases: readonly Scenario[] = [
     name: "I21 the master's server cannot be started again, and its worker keeps running",
     why: 'that worker is never silent for T, and it lost its votes before it could resign in those sessions',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.server('n1').startFails = true;
       stage.host('n1').stallWorker();
       stage.until('the server of n1 is ended', () => stage.server('n1').life === 'down');

@@ -18,7 +18,7 @@ export const renewalsAfterLastPoll: readonly Scenario[] = [
       names: '',
       settings: { keepaliveTimeMs: 1000, keepaliveCount: 3, leaseTtlMs: 2700 },
     },
-    play(stage) {
+    script(stage) {
       untilContact(stage, 'n1', 'w1');
       stage.run(300);
       stage.write('n1');
@@ -45,7 +45,7 @@ export const renewalsAfterLastPoll: readonly Scenario[] = [
     name: "I21 a renewal is delayed until the vote has expired, and the master's worker wakes up to the answer",
     why: 'that answer would revive the vote long after the other nodes found the session silent',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       untilContact(stage, 'n1', 'w1');
       stage.write('n1');
       stage.run(5);

@@ -18,7 +18,7 @@ export const renewalsAfterSilence: readonly Scenario[] = [
       names: '',
       settings: { keepaliveTimeMs: 1000, keepaliveCount: 15, leaseTtlMs: 12_000 },
     },
-    play(stage) {
+    script(stage) {
       stage.run(40_000);
       untilContact(stage, 'n1', 'w1');
       stage.cut('n1', 'w1');
@@ -39,7 +39,7 @@ export const renewalsAfterSilence: readonly Scenario[] = [
     name: 'I21 with default timeouts, a master that hangs twice renews unseen while the answer to a poll is slow',
     why: 'the result of that poll is a second old when it arrives',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(40_000);
       const ownLastContact = () => [...n1.server.locks.values()][0]?.idleSince ?? 0;

@@ -48,7 +48,7 @@ export const replacedMasters: readonly Scenario[] = [
     name: 'I21 the worker of a replaced master keeps running, and the new node of that name is elected and has its votes reset',
     why: 'the old worker has resigned under that name since its server died, and does so again in each new session',
     setting,
-    play(stage) {
+    script(stage) {
       const master = replacesDeadMaster(stage);
       const rival = master === 'n1' ? 'n2' : 'n1';
       stage.host(rival).stallWorker();
@@ -79,7 +79,7 @@ export const replacedMasters: readonly Scenario[] = [
     name: 'I21 the worker of a replaced master keeps running, and the new node of that name is the only candidate',
     why: "each vote request ends the old worker's resignation, and finds it again the next time",
     setting,
-    play(stage) {
+    script(stage) {
       const master = replacesDeadMaster(stage);
       stage.host(master === 'n1' ? 'n2' : 'n1').stallWorker();
       stage.powerOff(master);

@@ -14,7 +14,7 @@ export const resignations: readonly Scenario[] = [
     name: "I21 the master's server crashes right after its worker restarted",
     why: 'nobody has to wait for a lease whose holder says that it is over',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       restartWorker(stage);
       stage.run(3000);
       stage.expect('n1 leads again', stage.isMaster('n1'));
@@ -36,7 +36,7 @@ export const resignations: readonly Scenario[] = [
     name: 'I21 a master resigns in sessions that it loses, is elected again through new ones, and the voters reset those',
     why: 'the abandoned sessions still say that its server is dead',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       for (const name of others) stage.host(name).stallWorker();
       stage.server('n1').crash('kill -9');
       stage.untilDecision('n1', 'server-retired');
@@ -67,7 +67,7 @@ export const resignations: readonly Scenario[] = [
     name: "I21 the master's server is lost for good, and its worker reaches only one of the two other nodes",
     why: 'that worker is never silent, and its resignation is on no majority',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(20_000);
       stage.cut('n1', 'n3');
       stage.run(30_000);

@@ -13,7 +13,7 @@ export const staleNotices: readonly Scenario[] = [
     name: 'I26 a worker that has given notice is refused by its local server, and stops polling',
     why: 'what it saw in a session that the master has ended does not justify a notice in the next session',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.host('n1').stallWorker();
       stage.until('n2 has given notice', () => hasNotice(stage, 'n2', 'n3'), 15_000);
       isFull(stage, 'n2', 30_000);
@@ -35,7 +35,7 @@ export const staleNotices: readonly Scenario[] = [
     name: 'I21 a notice is given in another database than the one in which the master renews its vote',
     why: 'PostgreSQL keeps the same key apart in each database',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       landsInOtherDatabase(stage, 'n2', 'w1');
       stage.cut('n1', 'n2');
       stage.run(6000);

@@ -18,7 +18,7 @@ export const stoppedMasters: readonly Scenario[] = [
     name: "I21 an operator stops the master's server right after the first poll of its new worker",
     why: 'that worker knows the cluster and has seen a writable server, and has not begun to claim',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(20_000);
       killWorkerAndGuard(n1);
@@ -41,7 +41,7 @@ export const stoppedMasters: readonly Scenario[] = [
     name: 'I21 the former master is asked to promote, its worker restarts, and an operator stops the server',
     why: 'the last poll keeps showing the promotion request',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(20_000);
       for (const name of ['n2', 'n3']) stage.host(name).stallWorker();

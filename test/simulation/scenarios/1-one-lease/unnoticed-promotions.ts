@@ -50,7 +50,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
     name: 'I1 a standby is promoted and cut off with its new epoch, and the master regains its votes before its lease ends',
     why: 'the master would go on in the old epoch, and its commits would seem older than a cluster state that no other node has',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const witness = stage.cluster.witnesses[0]?.name ?? '';
       stage.run(1000);
       promotedAlone(stage, [witness]);
@@ -68,7 +68,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
     name: 'I17 one of five nodes is promoted and lost before it records its epoch, and the master regains its votes in time',
     why: 'the next election would use the same epoch, so two promotions with one timeline number could not be told apart',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       const { world } = stage.cluster;
       stage.run(1000);
@@ -98,7 +98,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
     name: 'I26 a node comes back with the ballot of a failed election, and the other standby goes down',
     why: 'the master has had a majority all the time, so nobody else can have been elected',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       const candidate = electionsFail(stage);
       const other = candidate === 'n2' ? 'n3' : 'n2';
       stage.powerOff(other);
@@ -123,7 +123,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
     name: 'I1 one of five nodes is promoted and cut off with its new epoch, and the master regains two votes at once',
     why: 'a node that is pointed back before all have answered shows no ballot any more, and would support the old epoch',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.cut('n2', 'n5');
       stage.run(6000);
       promotedAlone(stage, ['n3', 'n4']);
@@ -150,7 +150,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
     name: "I1 a standby is promoted with the witness's vote and cut off, and the standby names change while the master is in doubt",
     why: 'the witness would store a change of the old epoch, and the promoted node comes back with a newer epoch that lacks it',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const witness = stage.cluster.witnesses[0]?.name ?? '';
       stage.run(7000);
       promotedAlone(stage, [witness]);
@@ -176,7 +176,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
     name: "I26 the witness has the ballot of a failed election, the standby is down, and the master's worker restarts",
     why: "the ballot would pass for a rival's until the next epoch, and any missing vote would cost the master its role",
     setting: { nodes: 2, witnesses: 1, names: '', settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       const witness = stage.cluster.witnesses[0]?.name ?? '';
       electionsFail(stage);
       stage.cut('n1', witness);

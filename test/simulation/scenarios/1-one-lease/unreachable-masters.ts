@@ -77,13 +77,13 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I21 the master is unreachable for other nodes, and its worker dies',
     why: 'only its sessions on the voters show that it had the lease until now',
     setting: { nodes: 3, names: '' },
-    play: diesBehindClosedPort,
+    script: diesBehindClosedPort,
   },
   {
     name: 'I21 the worker of an unreachable master dies, and the voters have track_activities = off',
     why: 'no session shows when it was last used',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       for (const name of all) stage.server(name).tracksActivity = false;
       diesBehindClosedPort(stage);
     },
@@ -92,7 +92,7 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I21 the worker of an unreachable master dies, and its node name does not fit into application_name',
     why: 'its sessions show under a truncated name',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       hasLongName(stage, 'n1');
       getsNoNotice(stage);
       diesBehindClosedPort(stage);
@@ -107,7 +107,7 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I21 the worker of an unreachable master dies, and the voters list one of its abandoned sessions first',
     why: 'the abandoned session is silent',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       for (const voter of standbys) leaveSession(stage, voter, 'n1');
       restartWorker(stage);
       stage.run(3000);
@@ -130,7 +130,7 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I21 the worker of an unreachable master dies while a candidate asks for votes, and its backends are slow to exit',
     why: 'for a moment they show as old sessions without the lock, which were used just now',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const opens = closesItsPort(stage);
       stage.run(25_000);
       const isJustUsed = (voter: string) =>
@@ -149,7 +149,7 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I4 sync is switched on while the master is unreachable and its checkpointer is busy',
     why: 'the standby names show, but do not block commits yet',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       stage.run(20_000);
       const opens = closesItsPort(stage);
@@ -171,7 +171,7 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I4 an unreachable master with a busy checkpointer switches sync on, and its restarted worker claims without one vote',
     why: 'the commit hold shows, but does not block commits yet',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       stage.run(20_000);
       const opens = closesItsPort(stage);
@@ -196,7 +196,7 @@ export const unreachableMasters: readonly Scenario[] = [
     name: 'I21 a standby whose files have an error is asked to promote, and its worker dies',
     why: 'nothing on that server shows the request',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       const n2 = stage.host('n2');
       const { world } = stage.cluster;
       stage.run(20_000);

@@ -16,7 +16,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 an isolated standby comes back just after the master was cut off from the other standby',
     why: 'it has not seen the master for long, but the master held the other vote until now',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.isolate('n2');
       stage.run(25_000);
@@ -33,7 +33,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 a standby whose worker started while it was cut off comes back just after the elected node is cut off',
     why: "it never saw the elected node's worker on any voter, but that worker held the votes until now",
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const others = ['n4', 'n5'];
       stage.isolate('n3');
       stage.host('n3').killWorker();
@@ -57,7 +57,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 a standby suspects a master that it cannot reach, and the node that is elected meanwhile is cut off',
     why: 'its last poll of that node showed a standby, and the silence was that of the previous master',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stopsStreaming(stage, 'n3');
       acceptsNoSessions(stage, 'n1', ['n2', 'n4', 'n5']);
       stage.untilDecision('n3', 'master-suspected');
@@ -82,7 +82,7 @@ export const unseenRenewals: readonly Scenario[] = [
       names: '',
       settings: { keepaliveTimeMs: 5000, keepaliveCount: 1, leaseTtlMs: 3333 },
     },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(5100);
       stage.cut('n1', ['n2', 'n3']);
@@ -104,7 +104,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 replay on the only candidate takes longer than a round of its election',
     why: 'no other worker could renew on the voters whose votes it held all the time',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n2');
       server.replayDelayMs = 28_000;
       stage.write('n1');
@@ -118,7 +118,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 the worker of a silent master renews late, and its vote is reset before the next poll',
     why: 'the previous poll came before the renewal, so the session may seem to have timed out',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', 'n2');
       const session = [...stage.server('n3').sessions].find(({ owner }) => owner === 'n1');
       stage.until('n1 renews its vote on n3', () => (session?.idleSince ?? 0) > stage.now - 1.5);
@@ -140,7 +140,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 a master falls silent for good, and its sessions time out',
     why: 'the notices must have expired by the time T is over',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.run(3000);
       stage.isolate('n1');
       stage.untilMaster('n2', 17_000);
@@ -155,7 +155,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 an elected node is unreachable for one standby, and seems dead to all others as soon as they have its epoch',
     why: 'its worker was seen on the voters only under the previous master, so the new master would seem to have been silent for T',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut('n2', 'n3');
       stage.run(25_000);
@@ -179,7 +179,7 @@ export const unseenRenewals: readonly Scenario[] = [
     name: 'I21 a second candidate stands for the epoch of a failed election, and then seems dead',
     why: 'the first candidate would take that ballot for its own old one, and not wait for the lease',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       const commandWorks = (works: boolean) => {
         for (const host of stage.cluster.hosts) host.hookWorks = works;
       };

@@ -15,7 +15,7 @@ export const votes: readonly Scenario[] = [
     name: 'B6 the candidate loses its local session after pg_promote was sent',
     why: 'its server may become writable at any moment, so it must be fenced before another node is elected',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.powerOff('n1');
       stage.server('n2').diesAfterMs = 2000;
@@ -42,7 +42,7 @@ export const votes: readonly Scenario[] = [
     name: 'B3 the votes of a hung server are released only when all its processes are dead',
     why: 'a hanging server may go on at any moment',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       withoutGuard(stage.host('n1'));
       stage.writeAll();
       stage.server('n1').freeze();
@@ -73,7 +73,7 @@ export const votes: readonly Scenario[] = [
     name: 'A10 a voter restarts and forgets the lock while its holder still counts on it',
     why: 'the holder believes in the vote until lease_ttl after its last renewal',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       // n2 lost n1 long ago. n3 does not see it either, because n1 is full and nothing streams. The worker of
       // n1 still renews on n3.
       stopsStreaming(stage, 'n3');
@@ -103,7 +103,7 @@ export const votes: readonly Scenario[] = [
     name: 'A10 a node restarts, and its own worker stands for election',
     why: 'another worker held its vote, and only the session that ended knew that',
     setting: { nodes: 3, names: '', neverMaster: ['n2'] },
-    play(stage) {
+    script(stage) {
       stopsStreaming(stage, 'n3');
       stage.writeAll();
       stage.cut('n1', 'n2');
@@ -120,7 +120,7 @@ export const votes: readonly Scenario[] = [
     name: "A11 the master's worker is killed, and a partition follows",
     why: 'its votes are free at once, and nothing on that host stops the server',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       killWorkerAndGuard(stage.host('n1'));
       stage.cut(['n1', 'n3'], ['n2', 'n4', 'n5']);
       stage.neverMaster(['n2', 'n4', 'n5'], 30_000);
@@ -140,10 +140,10 @@ export const votes: readonly Scenario[] = [
     },
   },
   {
-    name: "A11 the same with sync off: the master's worker is killed and the master is cut off, but its guard runs",
+    name: "A11 sync off: the master's worker is killed and the master is cut off, but its guard runs",
     why: 'only the end of the server keeps it from acknowledging beside the next master',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.host('n1').killWorker();
       stage.isolate('n1');
@@ -166,7 +166,7 @@ export const votes: readonly Scenario[] = [
     name: "A12 the voters end a master's sessions before lease_ttl, and the master does not notice",
     why: 'a short tcp_user_timeout frees the votes while their holder counts them from the last answer',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(5000);
       // Packets from n1 are lost, and a firewall refuses connections to n1. That is the evidence of a crash.
@@ -186,7 +186,7 @@ export const votes: readonly Scenario[] = [
     name: "A12 a master's sessions are ended early, and the candidate has not reached that master for long",
     why: 'the others streamed from it until now, and it had renewed its votes on them',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       stage.writeAll();
       stage.cut('n1', 'n2');
@@ -213,7 +213,7 @@ export const votes: readonly Scenario[] = [
     name: "A11 sync off: the master's server hangs, and its worker is then killed",
     why: 'the lease was renewed meanwhile, and others count T from when they last saw the server',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.server('n1').freeze();
       stage.run(7000);
@@ -240,7 +240,7 @@ export const votes: readonly Scenario[] = [
     name: "A12 a master's sessions are ended early, and an abandoned session of its worker remains on every voter",
     why: 'that session was abandoned behind a cut long ago, so its lack of a lock proves nothing',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const voters = ['n2', 'n3'];
       for (const voter of voters) leaveSession(stage, voter, 'n1');
       stage.run(20_000);
@@ -261,7 +261,7 @@ export const votes: readonly Scenario[] = [
     name: "A12 a candidate's votes are reset as it is promoted, and the former master comes back",
     why: 'with sync off the candidate acknowledges at once, and only its ballot shows its election',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.at('n2', 'promoting', () => {
         stage.isolate('n2');

@@ -86,14 +86,14 @@ export const cancelledHandovers: readonly Scenario[] = [
     name: 'I8 a candidate catches up from a master in a handover, which is then restarted as master',
     why: 'that server was re-pointed for a promotion, and would acknowledge commits of the previous epoch',
     setting,
-    play: (stage) => catchesUpWithIt(stage, () => undefined),
+    script: (stage) => catchesUpWithIt(stage, () => undefined),
     without: makesStandbyMaster(/S1|S2/),
   },
   {
     name: 'I8 an operator ends the switchover request as the master stops, and a candidate catches up from that master',
     why: 'the local cluster state shows no handover, but the worker still cancels one',
     setting,
-    play(stage) {
+    script(stage) {
       catchesUpWithIt(stage, () => {
         stage.setPaths(['n2'], ['n1', 'n5'], 'reject');
         const row = stage.row('n1');

@@ -14,7 +14,7 @@ export const claimsWithoutHold: readonly Scenario[] = [
     name: 'I4 the claim of a restarted worker starts over while its local vote is still locked and its checkpointer is busy',
     why: 'the claim releases the other votes, and its commit hold is not in force',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       stage.run(20_000);
       acceptsNoSessions(stage, 'n1');
@@ -51,7 +51,7 @@ export const claimsWithoutHold: readonly Scenario[] = [
     name: "I4 a pause reaches no standby, and the master's worker and guard restart while its checkpointer is busy",
     why: 'the claim would go on without a deadline or a guard, under a commit hold that shows but is not in force',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.host('n1');
       stage.run(20_000);
       stage.isolate('n1');

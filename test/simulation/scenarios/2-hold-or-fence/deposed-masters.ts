@@ -29,7 +29,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I16 a candidate that has passed its check flushes a cluster state with a larger R for the old master',
     why: 'the candidate streams until it is promoted, which puts that cluster state on a majority',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n5');
       stage.run(90_000);
       stage.writeThrough('n1');
@@ -63,7 +63,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I8 the old master claims while its commit hold has no effect, after a promotion that no node followed',
     why: 'a standby would confirm commits of the old epoch, although the promoted node has a newer cluster state',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       promotedAndLost(stage);
       stage.bootServerFirst('n1');
       stage.server('n1').filesAreBroken = true;
@@ -85,7 +85,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I8 a claim finds a commit hold that is in force but no longer in the files',
     why: 'the previous worker died between ALTER SYSTEM and the reload, so any reload brings the standby names back',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       promotedAndLost(stage);
       server.alterSystem({ autoNames: holdNames });
@@ -110,7 +110,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I19 the old master runs without its worker, and an operator removes its node',
     why: 'its own files name no standbys, so the waiting commits would succeed without the commit hold',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1');
       stage.untilMaster('n2');
       stage.writeThrough('n2');
@@ -133,7 +133,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I8 a candidate finds the old master writable and ahead, after a promotion that no node followed',
     why: 'streaming the difference would confirm the commits that wait there',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => stage.stallStream('n3'));
       stage.powerOff('n1');
       stage.untilDecision('n2', 'promoted');
@@ -165,7 +165,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I6 a deposed master regains one vote, and then reads the cluster state of its successor',
     why: "that cluster state explains the node's ballot, so the node would be re-pointed to the old master",
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => {
         stage.cut('n3', ['n2', 'n4', 'n5']);
         stage.endSessionOn('n3', 'n2');
@@ -193,7 +193,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I6 a claim waits for its cluster state to be established, and finds a newer epoch on the witness',
     why: 'the witness would count because it keeps the newest cluster state, which is not the one of this claim',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       // The vote of n2 comes late and its stream hangs, so after T the epoch would begin degraded.
       stage.stallStream('n2');
       isFull(stage, 'n2', 1700);
@@ -223,7 +223,7 @@ export const deposedMasters: readonly Scenario[] = [
     name: 'I13 the only voter of a majority with the newest cluster state has followed a promotion under an old ballot',
     why: "its timeline is a dead end, and by the others' cluster state the master of two epochs ago stands in for all of R",
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.cut(['n1', 'n4'], ['n2', 'n3', 'n5']);
       for (let i = 0; i < 300; i++) stage.write('n1');
       stage.untilMaster('n2');

@@ -52,7 +52,7 @@ export const handoverAfterFailover: readonly Scenario[] = [
     name: 'I18 a handover is cancelled after a supervisor has started the server and it follows the next master',
     why: "restarted as master, it would write its own WAL on the successor's timeline and pass for the longest log",
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', neverMaster: ['n5'], settings: { keepaliveCount: 12 } },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       if (!followsAndIsRestarted(stage)) return;
       stage.isolate('n1');

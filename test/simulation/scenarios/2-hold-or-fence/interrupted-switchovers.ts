@@ -33,7 +33,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I28 a supervisor starts the old master again while the handover waits for its target',
     why: 'the server would accept writes under the lease that is being passed to the target',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.at('n1', 'handover-stopped', () => {
         stage.server('n2').freeze();
@@ -53,7 +53,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I28 a supervisor restarts the old master during a handover, and the target never answers',
     why: 'other nodes have seen that server as a standby, and assume that it stays one',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       const commit = stage.writeThrough('n1');
       stage.at('n1', 'handover-stopped', () => {
         stage.cut('n1', 'n2');
@@ -71,7 +71,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I28 a cancelled handover leaves the master writable',
     why: 'the stop leaves a marker in the files that lets the server start only as a standby',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const { epoch } = stage.row('n1');
       stage.at('n1', 'handing-over', () => stage.stallStream('n2'));
       askSwitchover(stage, 'n2');
@@ -85,7 +85,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I25 a switchover is requested while its target is between two WAL receivers',
     why: 'a healthy standby that begins to use its slot ends its receiver, and starts the next one seconds later',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.resetStream('n2');
       stage.run(2500);
       stage.expect('the target does not stream', stage.server('n2').recovery.receiver === null);
@@ -107,7 +107,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 a paused master is cut off just as its switchover target gets the cluster state of the handover',
     why: 'that cluster state lets the target be promoted, while the pause would let the master go on without its lease',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       askSwitchover(stage, 'n2');
       stage.until('n2 has the cluster state', () => openRequest(stage.row('n2'))?.state === 'handing-over');
@@ -131,7 +131,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I21 a master in a handover is seen as a standby, its votes are reset, and the handover is cancelled',
     why: 'a candidate assumes that a standby has given up its lease for good',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       const { server } = stage.host('n1');
       stage.at('n1', 'handing-over', () => stage.resetStream('n2'));
@@ -157,7 +157,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 a worker dies as it ends the pause, and its server is cut off later',
     why: 'the other nodes have the cluster state without the pause and elect by it, while the guard has stood down',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       writePause(stage, 'ending');
@@ -171,7 +171,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 a worker dies as it starts a handover in a pause, and its server is cut off later',
     why: 'that cluster state lets the target be promoted, while the guard has stood down',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       const givesAway = (row: Registry) => openRequest(row)?.state === 'handing-over';
@@ -187,7 +187,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 a worker starts a handover in a pause, and never learns that the cluster state was written',
     why: 'the worker knows only the previous cluster state, in which the pause is established',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       const givesAway = (row: Registry) => openRequest(row)?.state === 'handing-over';
@@ -206,7 +206,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 the answer to the end of a pause is lost, and an operator pauses again before the next poll',
     why: 'the new pause is on this server alone, and the others elect by the cluster state between the two pauses',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       writePause(stage, 'ending');
@@ -232,7 +232,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 an operator sets a priority while the end of a pause is written, the worker dies, and its server is cut off',
     why: 'the end of the pause gets a later version than the worker expected, and the version in between is still paused',
     setting: { nodes: 3, names: '', settings: { keepaliveTimeMs: 1000, leaseTtlMs: 2000 } },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       const server = stage.server('n1');
@@ -256,7 +256,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 a worker dies while it ends a pause, and the next worker reads the previous cluster state',
     why: 'the commit outlives the session that wrote it, and the next worker has no reason for doubt',
     setting: { nodes: 3, names: '', settings: { keepaliveTimeMs: 1000, leaseTtlMs: 2000 } },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       const host = stage.host('n1');
@@ -291,7 +291,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
     name: 'I29 the cluster state of a handover in a pause is never written, and the master is cut off later',
     why: 'the pause goes on, so no node would replace the master if it were fenced',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.writeAll();
       const { server } = stage.host('n1');

@@ -26,7 +26,7 @@ export const outdatedPauseOverrides: readonly Scenario[] = [
     name: 'I29 a paused master is declared down, starts again in time, and is cut off much later',
     why: 'it goes on in the same epoch, and the override counts as long as the cluster state is unchanged',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       isBackAfterOverride(stage);
       stage.isolate('n1');
       writesOn(stage, ['n1', 'n2'], 40_000);
@@ -42,7 +42,7 @@ export const outdatedPauseOverrides: readonly Scenario[] = [
     name: 'I29 a paused master is declared down on a standby, starts again in time, and switches over to that standby',
     why: 'the override elected nobody, and the operator expects the pause to go on',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       isBackAfterOverride(stage);
       stage.server('n2').overruled = null;
       insistOnSwitchover(stage, 'n2');

@@ -56,7 +56,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     name: "I19 a standby that was asked to promote replays the next master's cluster state, and is removed",
     why: 'that cluster state suggests that no promotion is pending, so the guard would stand down and the commit hold be lifted',
     setting,
-    play(stage) {
+    script(stage) {
       outlived(stage, {
         afterwards: () => removeNode(stage, 'n2', 'n1'),
         bytesEach20Ms: 50,
@@ -80,7 +80,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     name: "I21 a standby that was asked to promote replays the next master's cluster state, and sync is switched off",
     why: 'that cluster state suggests that no promotion is pending, so the guard would stand down and the commit hold be lifted',
     setting,
-    play(stage) {
+    script(stage) {
       outlived(stage, {
         meanwhile: () => stage.configureStandbyNames(''),
         bytesEach20Ms: 50,
@@ -100,7 +100,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     name: 'I19 sync is switched off while a standby that was asked to promote has no worker',
     why: 'its guard is gone too, and the master would lift the commit hold as on any standby',
     setting,
-    play(stage) {
+    script(stage) {
       outlived(stage, {
         meanwhile: () => stage.configureStandbyNames(''),
         bytesEach20Ms: 80,

@@ -32,7 +32,7 @@ export const pauseWithUncertainState: readonly Scenario[] = [
     name: 'I29 a paused master is cut off as it switches sync on, crashes, is replaced, restarts, and refuses its worker',
     why: 'its own cluster state has sync on, but its successor was elected by the previous one',
     setting,
-    play(stage) {
+    script(stage) {
       isCutAsSyncBegins(stage);
       stage.server('n1').crash('kill -9');
       isReplaced(stage);
@@ -43,7 +43,7 @@ export const pauseWithUncertainState: readonly Scenario[] = [
     name: 'I29 a paused master is cut off as it switches sync on, and is stopped, replaced and restarted while its worker hangs',
     why: 'with k_r > 0 the worker would go on as master in any session',
     setting,
-    play(stage) {
+    script(stage) {
       isCutAsSyncBegins(stage);
       isReplacedUnseen(stage);
     },
@@ -52,7 +52,7 @@ export const pauseWithUncertainState: readonly Scenario[] = [
     name: 'I25 a paused master is cut off for a while, and the registry is locked',
     why: 'its standbys show no cluster state, and it cannot record a new epoch',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const lock = (isLocked: boolean) => {
         for (const { server } of stage.cluster.hosts) server.recovery.registryIsLocked = isLocked;
       };

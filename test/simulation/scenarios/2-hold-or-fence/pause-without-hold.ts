@@ -52,7 +52,7 @@ export const pauseWithoutHold: readonly Scenario[] = [
     name: 'I4 a pause is ended elsewhere while the master is down, and the master restarts with a busy checkpointer',
     why: 'its claim has no deadline and no guard, and the commit hold shows but does not block commits yet',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       stage.server('n1').stop(() => undefined);
       stage.run(8000);
@@ -69,7 +69,7 @@ export const pauseWithoutHold: readonly Scenario[] = [
     name: 'I29 a master boots with a pause that no standby had, and the candidate receives that pause during fencing_command',
     why: 'the pause is then on a majority, but the election has decided without it',
     setting: { nodes: 3, names: '', neverMaster: ['n3'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       bootsWhileFencing(stage, standbys);
       writesLongAfterStart(stage, () => isCutAgain(stage, standbys));
     },
@@ -79,7 +79,7 @@ export const pauseWithoutHold: readonly Scenario[] = [
     name: 'I29 a master with an external synchronous receiver boots with a pause, which the candidate receives during fencing_command',
     why: 'a claim with a deadline leaves those standby names alone, and the pause removes the deadline',
     setting: { nodes: 6, names: '', neverMaster: ['n3', 'n4', 'n5'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       barmanStreams(stage);
       stage.configureStandbyNames('barman');
       const others = ['n2', 'n3', 'n4', 'n5'];

@@ -14,7 +14,7 @@ export const removalAfterPromotion: readonly Scenario[] = [
     name: 'I22 a promoted server receives its own removal, loses power before it is fenced, and boots',
     why: 'the promise dates from the previous start, so the server would pass for a removed node that runs on its own',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       removedUnseen(stage);
       const letsIn = isPromotedWithItsRemoval(stage);
@@ -46,7 +46,7 @@ export const removalAfterPromotion: readonly Scenario[] = [
       neverMaster: ['n3'],
       settings: { quorum: 'strict', fencingCommand: true },
     },
-    play(stage) {
+    script(stage) {
       const n3 = stage.server('n3');
       removedUnseen(stage);
       // The worker leaves a server like this after a promotion that failed before it began. Only a master
@@ -79,7 +79,7 @@ export const removalAfterPromotion: readonly Scenario[] = [
     name: 'I22 after a failover the registry is dropped and recreated, with another name for the master',
     why: "the promise of that promotion is still in the master's files, and no cluster state records it any more",
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1');
       stage.untilMaster('n2');
       stage.boot('n1');
@@ -107,7 +107,7 @@ export const removalAfterPromotion: readonly Scenario[] = [
     name: "I25 one of three workers reads of a removal that only the master has, the master is lost, and the worker's server crashes",
     why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
-    play(stage) {
+    script(stage) {
       for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());
       removedUnseen(stage);
       const takesStandbys = takesNoStandby(stage.server('n1'));
@@ -131,7 +131,7 @@ export const removalAfterPromotion: readonly Scenario[] = [
     name: 'I22 a node that is being promoted learns through its old stream that the registry was dropped',
     why: 'the other nodes have not received that, and elect a master',
     setting: { nodes: 5, names: '', settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       stage.run(20_000);
       stage.isolate('n1');

@@ -102,7 +102,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 a node that is being promoted reads on the former master that it was removed',
     why: 'its server leaves recovery anyway, and needs the votes and the guard',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       removedUnseen(stage);
       const takesStandbys = takesNoStandby(stage.server('n1'));
       stage.resetStream('n2');
@@ -121,7 +121,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 a node that is being promoted receives its own removal through its old stream',
     why: 'it would pass for a removed node that runs on its own',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       removedUnseen(stage);
       const letsIn = removalIsOnItsWay(stage);
       stage.untilDecided('n2', 'removed');
@@ -134,7 +134,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 the next worker of a node that is being promoted reads of its removal while the checkpointer is busy',
     why: 'its hold is not in force, so its guard must not stand down when it leaves recovery',
     setting: { nodes: 5, names: '', neverMaster: others },
-    play(stage) {
+    script(stage) {
       const n2 = stage.host('n2');
       removedUnseen(stage);
       const goesOn = waitsToPromote(n2.server.recovery);
@@ -155,7 +155,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I21 a node that is being promoted has passed its own removal on to the standbys, and its worker dies',
     why: 'no cluster state names it any more, and only its guard ends its lease',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       removedUnseen(stage);
       const letsIn = isPromotedWithItsRemoval(stage);
       stage.host('n2').killWorker();
@@ -173,7 +173,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 a node that is being promoted reads of its removal, and the first attempt to stop its server fails',
     why: 'it needs the votes and the guard until the next attempt',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       removedUnseen(stage);
       const letsIn = removalIsOnItsWay(stage);
       stage.host('n2').failsToRetire = 1;
@@ -197,7 +197,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 the next worker sees in one poll that its server has left recovery and that its node was removed',
     why: 'it is no longer asked to promote, and its hold is not in force',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       const n2 = stage.host('n2');
       removedUnseen(stage);
       const letsIn = removalIsOnItsWay(stage);
@@ -229,7 +229,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 a promoted server refuses its worker, which reads on the former master that its node was removed',
     why: 'the server is writable, and has not recorded its epoch',
     setting: { nodes: 5, names: '', neverMaster: others },
-    play(stage) {
+    script(stage) {
       removedUnseen(stage);
       stage.at('n2', 'promoting', () => stage.cut('n2', others));
       stage.at('n2', 'promoted', () => {
@@ -254,7 +254,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I22 the worker and guard of a promoted server are killed, and the next worker finds its node removed',
     why: 'it would leave that server to a guard that is not there',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       const n2 = stage.host('n2');
       removedUnseen(stage);
       const letsIn = isPromotedWithItsRemoval(stage);
@@ -275,7 +275,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I21 standbys that have received both the removal and the promotion of a node stop following it',
     why: 'their ballots then point at nobody',
     setting: withFencing,
-    play(stage) {
+    script(stage) {
       removedUnseen(stage);
       const letsIn = isPromotedWithItsRemoval(stage);
       stage.host('n2').killWorker();
@@ -302,7 +302,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I25 one of three nodes is fenced for a removal that only the old master has, and that master is lost',
     why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict', fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       stage.host('n3').killWorker();
       removedUnseen(stage);
       const takesStandbys = takesNoStandby(stage.server('n1'));
@@ -327,7 +327,7 @@ export const removalDuringPromotion: readonly Scenario[] = [
     name: 'I25 one of three servers crashes, its worker reads of a removal that only the master has, and the master is lost',
     why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
-    play(stage) {
+    script(stage) {
       for (const name of ['n2', 'n3']) stage.at('n1', 'voter-removed', () => stage.host(name).stallWorker());
       removedUnseen(stage);
       crashesForGood(stage, 'n2');

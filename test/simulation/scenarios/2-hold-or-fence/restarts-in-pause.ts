@@ -30,7 +30,7 @@ export const restartsInPause: readonly Scenario[] = [
     name: 'I25 a paused master is cut off from all nodes, and its worker restarts',
     why: 'the new worker cannot know whether the pause is over, so it would stop the server and leave it down after the cut',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       stage.host('n1').stopWorker();
       stage.run(1000);
@@ -52,7 +52,7 @@ export const restartsInPause: readonly Scenario[] = [
     name: 'I25 sync off: an operator restarts a paused master that is cut off from all nodes',
     why: 'its worker would stop the server for lack of a lease, and leave it down for the pause even after the cut',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stoppedInPause(stage);
       stage.server('n1').start();
       stage.run(60_000);
@@ -69,7 +69,7 @@ export const restartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master is cut off and stopped, and the pause is ended elsewhere before it restarts',
     why: 'another node is master by then, and the old master does not know',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       endedElsewhere(stage, ['n2', 'n3']);
       // Its worker needs a moment to notice the start.
       stage.run(1500);
@@ -89,7 +89,7 @@ export const restartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master with an external synchronous receiver is stopped, and the pause is ended elsewhere before it restarts',
     why: 'the standby names would stay in place of the commit hold, and that receiver confirms commits',
     setting: { nodes: 6, names: '' },
-    play(stage) {
+    script(stage) {
       barmanStreams(stage);
       stage.configureStandbyNames('barman');
       stage.run(30_000);

@@ -35,7 +35,7 @@ export const revokedRegistry: readonly Scenario[] = [
     name: 'I13 the privilege to read the registry is revoked while a standby is away, and the master dies',
     why: 'a server with an unreadable registry still has data, so its log must not count as shorter',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.cut('n3', ['n1', 'n2']);
       const grant = revoke(stage, 'n1');
       stage.run(200);
@@ -60,7 +60,7 @@ export const revokedRegistry: readonly Scenario[] = [
     name: 'I22 sync off: the privilege to read the registry is revoked on a master that was just cut off',
     why: 'its worker would leave it alone and its guard would stand down, while the other nodes know nothing of that',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut('n1', ['n2', 'n3']);
       const grant = revoke(stage, 'n1');
@@ -77,7 +77,7 @@ export const revokedRegistry: readonly Scenario[] = [
     name: 'I21 sync off: the privilege to read the registry is revoked while a standby is away, which returns when the master is cut off',
     why: 'a master that has released its votes may still accept writes',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut('n3', ['n1', 'n2']);
       const grant = revoke(stage, 'n1');
@@ -102,7 +102,7 @@ export const revokedRegistry: readonly Scenario[] = [
     name: 'I26 the privilege to read the registry is revoked in the whole cluster and granted again',
     why: 'fencing the master would leave no server on which to grant it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const grant = revoke(stage, 'n1');
       for (let i = 0; i < 60; i++) {
         stage.run(500);

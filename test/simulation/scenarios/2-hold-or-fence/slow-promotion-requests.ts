@@ -66,7 +66,7 @@ export const slowPromotionRequests: readonly Scenario[] = [
     name: 'I22 a promotion request waits for the disk, and the worker that sent it restarts',
     why: 'the next worker finds a plain standby, and would stand down the guard',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(20_000);
       hangsInRequest(stage, 'n2', 40_000, asksAndReloads);
       stage.server('n1').crash('kill -9');
@@ -79,7 +79,7 @@ export const slowPromotionRequests: readonly Scenario[] = [
     name: 'I22 a promotion request waits a second for the disk while its worker restarts, and the postmaster then hangs',
     why: "the previous worker's session is gone, and its promise does not show",
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       asksAlone(stage, 1000, (server) => server.after(35_000, () => asksAndReloads(server)));
     },
     without: standsDownAtOnce,
@@ -88,7 +88,7 @@ export const slowPromotionRequests: readonly Scenario[] = [
     name: 'I22 a promotion request waits until statement_timeout while its worker restarts, and the promotion is slow',
     why: 'the statement is cancelled between the request and the reload',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       asksAlone(stage, 3500, (server) => {
         stage.cluster.world.after(30_000, waitsToPromote(server.recovery));
         server.recovery.requestPromotion();

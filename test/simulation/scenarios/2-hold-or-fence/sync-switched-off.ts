@@ -49,7 +49,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     name: 'I8 one node is elected by the cluster state that switches sync off, and the next by the previous one',
     why: 'the second candidate assumes that every rival holds its commits',
     setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
-    play(stage) {
+    script(stage) {
       switchesOffWithOne(stage);
       // An operator may do this once sync is off.
       alterStandbyNames(stage, null, 'n3');
@@ -65,7 +65,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     name: 'I8 sync is switched on and off again while two voters replay nothing',
     why: 'they show sync off to the first candidate, and on to the second',
     setting: { nodes: 5, names: '', neverMaster: lagging },
-    play(stage) {
+    script(stage) {
       const stalls = lagging.map((name) => pausesReplay(stage.server(name)));
       // n3 never gets the commit hold: the master cannot connect, and its own worker never sees the cluster
       // state in between.
@@ -89,7 +89,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     name: 'I19 the checkpointer is busy on the only standby that has the cluster state which ends sync',
     why: 'a hold that is set again for the promotion does not come into force',
     setting: { nodes: 5, names: 'n2', onlyOnMaster: true, neverMaster: lagging },
-    play(stage) {
+    script(stage) {
       switchesOffWithOne(stage);
       stage.at('n3', 'nodes-frozen', () => {
         stage.server('n3').checkpointerBusyUntil = stage.now + 15_000;
@@ -106,7 +106,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     name: "I21 a candidate overwrites a rival's ballots, learns that sync is off, and starts over",
     why: 'in its next round all ballots are its own',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: lagging },
-    play(stage) {
+    script(stage) {
       const late = ['n3', ...lagging];
       const ballotOn = (name: string) => ballotOf(stage.server(name).configuration.primaryConninfo);
       acceptsNoSessions(stage, 'n1');
@@ -154,7 +154,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
       names: 'ANY 1 (n3, n4, n5)',
       neverMaster: ['n4', 'n5'],
     },
-    play(stage) {
+    script(stage) {
       const three = ['n3', 'n4', 'n5'];
       // Only n4 gets the ballot of n3.
       const n5 = stage.server('n5');
@@ -192,7 +192,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     name: "I8 a master that alone has the cluster state which ends sync claims after another node's election",
     why: 'its earlier standby names would release commits, in an epoch below that of the election',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       stage.at('n1', 'sync-change', () => stage.isolate('n1'));
       server.alterSystem({ userNames: '' });

@@ -65,7 +65,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master is stopped, replaced and restarted, and refuses its worker',
     why: 'a server that runs and does not answer is left alone in a pause, and the guard stands down again',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       stage.server('n1').stop(() => undefined);
       isReplaced(stage);
@@ -77,7 +77,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master crashes, is replaced and restarted, and refuses its worker',
     why: 'the server never counts as stopped',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       stage.server('n1').crash('kill -9');
       isReplaced(stage);
@@ -89,7 +89,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master is stopped, replaced and restarted while its worker hangs',
     why: 'the worker ends its old session because the vote has expired, and would go on as master in a new one',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       isReplacedUnseen(stage);
     },
@@ -99,7 +99,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master is replaced, comes up as a standby, and is made writable by hand while its checkpointer is busy',
     why: 'its claim ends as a paused master, without a guard and without a proof of the hold',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       isStartedTwice(stage);
       stage.server('n1').checkpointerBusyUntil = stage.now + 90_000;
@@ -112,7 +112,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: 'I29 a paused master with an external synchronous receiver is replaced, comes up as a standby, and is made writable by hand',
     why: 'no hold is set at all',
     setting: { nodes: 6, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       barmanStreams(stage);
       stage.configureStandbyNames('barman');
       stage.run(30_000);
@@ -131,7 +131,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: 'I25 a paused master that is cut off restarts twice',
     why: 'the second stop meets a claim under a proven hold, and no pause that counts',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       pausedAndAlone(stage);
       for (let i = 0; i < 2; i++) {
@@ -145,7 +145,7 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
     name: "I25 a paused master that is cut off loses its worker's session twice",
     why: 'its server was never down',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       for (let i = 0; i < 2; i++) {
         stage.endSessionOn('n1', 'n1');

@@ -11,7 +11,7 @@ export const unreplicatedRemoval: readonly Scenario[] = [
     name: "I8 a candidate's standby names include a node whose removal only its worker has read",
     why: 'after that removal no standby is named and no commit is held, but the new epoch says that sync is on',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       const n2 = stage.host('n2');
       // As on a former master that switched sync off, or on a copy of one.

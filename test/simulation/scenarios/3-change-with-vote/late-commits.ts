@@ -45,7 +45,7 @@ export const lateCommits: readonly Scenario[] = [
     name: 'I5 the cluster state that ends degraded mode is flushed long after its session ended',
     why: 'the next session reads the previous cluster state, by which no commit has to wait',
     setting: { nodes: 5, witnesses: 2, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       degrade(stage);
       const { server } = stage.host('n1');
       stage.at('n1', 'sync-change', () => {
@@ -70,7 +70,7 @@ export const lateCommits: readonly Scenario[] = [
     name: 'I25 an application that uses NOTIFY writes on a server that was just promoted',
     why: 'its commit waits under the hold and blocks every other NOTIFY, but the new epoch must still be written',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       for (const { server } of stage.cluster.hosts) server.clientsNotify = true;
       stage.at('n2', 'promoted', () => stage.write('n2'));
       stage.powerOff('n1');
@@ -82,7 +82,7 @@ export const lateCommits: readonly Scenario[] = [
     name: 'I16 a commit that uses NOTIFY waits for the last standby, which is gone',
     why: 'the commit returns once the cluster state says degraded, so that write must not wait for it',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       for (const { server } of stage.cluster.hosts) server.clientsNotify = true;
       stage.powerOff('n2');
       const commit = stage.write('n1');
@@ -95,7 +95,7 @@ export const lateCommits: readonly Scenario[] = [
     name: 'I25 the local vote expires while a sync change is flushed, and the other votes keep the lease',
     why: 'the worker ends that session itself, so its request gets no answer while commits are held',
     setting: shortLease,
-    play(stage) {
+    script(stage) {
       stage.configureStandbyNames('ANY 2 (n2, n3)');
       outlastsOwnVote(stage, 'sync-change');
       stage.writeThrough('n1');
@@ -110,7 +110,7 @@ export const lateCommits: readonly Scenario[] = [
     name: 'I25 the local vote expires while the cluster state of a switchover is flushed',
     why: 'the request would stay open and block every other request',
     setting: shortLease,
-    play(stage) {
+    script(stage) {
       askSwitchover(stage, 'n2');
       outlastsOwnVote(stage, 'switchover-started');
       stage.until('the request is ended', () => openRequest(stage.row('n1')) === null);
@@ -125,7 +125,7 @@ export const lateCommits: readonly Scenario[] = [
     name: 'I25 the local vote expires while the removal of a voter is flushed',
     why: 'the next voter must still be removed',
     setting: { ...shortLease, nodes: 5 },
-    play(stage) {
+    script(stage) {
       removeNodes(stage, 'n4', 'n5');
       outlastsOwnVote(stage, 'voter-removed');
       stage.until('three voters are left', () => stage.row('n1').voters.length === 3);

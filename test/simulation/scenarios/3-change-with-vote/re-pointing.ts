@@ -45,7 +45,7 @@ export const rePointing: readonly Scenario[] = [
     name: 'A3 after a power cut the only member with a commit reports less WAL than it has',
     why: 'a restarted standby has no receive position, and its replay position is behind what is on disk',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       for (const name of ['n2', 'n4', 'n5']) stage.stallStream(name);
       const commit = stage.writeThrough('n1');
       stage.expectOn(commit, ['n1', 'n3']);
@@ -68,7 +68,7 @@ export const rePointing: readonly Scenario[] = [
     name: 'A3 sync off: after a power cut the only standby with an established cluster state reports less WAL than it has',
     why: 'without a synchronous set, only the comparison of logs preserves what a majority has',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.cut('n2', ['n1', 'n3']);
       stage.run(1000);
       const { server } = stage.host('n1');
@@ -94,7 +94,7 @@ export const rePointing: readonly Scenario[] = [
     name: 'A5 a re-pointed node is pointed back at the old master while the candidate hangs',
     why: 'a statement of an old decision may run at any time on a session that does not hold the vote',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
       killWorkerAndGuard(stage.host('n1'));
       // The worker of n2 hangs between its check and pg_promote. Meanwhile the late statement runs on n3.
@@ -130,7 +130,7 @@ export const rePointing: readonly Scenario[] = [
     name: 'A6 k was lowered, and the candidate has received that cluster state but not replayed it',
     why: 'every SQL read shows the replayed state, not what was received',
     setting: { nodes: 5, names: 'ANY 2 (n2, n3)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const late = ['n2', 'n4', 'n5'];
       for (const name of late) {
         stage.server(name).replayDelayMs = 60_000;
@@ -168,7 +168,7 @@ export const rePointing: readonly Scenario[] = [
     name: 'A7 blocked replay keeps the old stream alive, so the old master still acknowledges',
     why: 'a changed primary_conninfo takes effect when the startup process next needs WAL, not before',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.server('n3').recovery.paused = true;
       stage.writeThrough('n1');
       stage.run(100);
@@ -194,7 +194,7 @@ export const rePointing: readonly Scenario[] = [
     name: "B13 primary_conninfo on a node's command line overrides what the candidate writes",
     why: 'ALTER SYSTEM succeeds without effect, and only the running WAL receiver shows that',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n3');
       const alterSystem = server.alterSystem.bind(server);
       const { primaryConninfo } = server.configuration;

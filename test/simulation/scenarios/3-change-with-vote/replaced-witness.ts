@@ -40,7 +40,7 @@ export const replacedWitness: readonly Scenario[] = [
     name: 'I14 a standby comes back after the master is lost, and finds the former witness without a cluster state',
     why: 'only that cluster state could tell it of the new voters, and that the master went on alone',
     setting,
-    play(stage) {
+    script(stage) {
       const spare = withOneWitness(stage);
       stage.powerOff('n2');
       stage.untilDecision('n1', 'went-async');
@@ -56,7 +56,7 @@ export const replacedWitness: readonly Scenario[] = [
     name: 'I14 the old master comes back and reaches only the former witness, which has no cluster state',
     why: 'only that cluster state could tell it of the next master',
     setting,
-    play(stage) {
+    script(stage) {
       const spare = withOneWitness(stage);
       stage.powerOff('n1');
       stage.untilMaster('n2');

@@ -26,7 +26,7 @@ export const votersWithoutState: readonly Scenario[] = [
     name: 'I14 an old master comes back after all its voters were replaced and have dropped the cluster state',
     why: 'it gets all votes and sees nothing newer, so it would keep its epoch',
     setting: { nodes: 4, witnesses: 2, names: 'ANY 1 (n1, n2, n3, n4)' },
-    play(stage) {
+    script(stage) {
       const spare = stage.row('n1').nodes.filter(({ name }) => ['n3', 'n4', 'w2'].includes(name));
       removeNodes(stage, 'n3', 'n4', 'w2');
       stage.host('n1').hint();

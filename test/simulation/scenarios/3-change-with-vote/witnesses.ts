@@ -49,7 +49,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'A1 the new epoch names a member that has not received the commits acknowledged before',
     why: 'the next candidate believes the cluster state that the witnesses keep',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const goesOn = stallDisk(stage.server('n3'));
       stage.expectOn(stage.writeThrough('n1'), ['n1', 'n2']);
       stage.powerOff('n1');
@@ -79,7 +79,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'A13 a witness fails over without the cluster state that says degraded',
     why: 'the other node finds a majority that still reads "on"',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const arrived = [...stage.server('w1').kept];
       stage.host('n2').stopWorker();
       stage.server('n2').stop(() => undefined);
@@ -108,7 +108,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'A13 sync off: a witness fails over and loses its locks',
     why: 'its new server is not young, and the master counts on the vote until lease_ttl',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut('n1', 'n2');
       stage.untilDecision('n2', 'votes-refused');
@@ -131,7 +131,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I14 the witness alone has the cluster state that says degraded',
     why: 'the other node reads "on" in its own WAL, and lacks the commits acknowledged since',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const commit = goesOnAlone(stage);
       stage.neverMaster(['n2'], 30_000);
       stage.untilBlockedOn('n2', 'n1');
@@ -144,7 +144,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I14 with sync off the witness has a cluster state that the other node lacks',
     why: 'the master went on without it, nobody knows how far',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoted', () => stage.write('n2'));
       goesOnAlone(stage);
       stage.neverMaster(['n2'], 30_000);
@@ -157,7 +157,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I14 sync off: the master dies after a change of the cluster state that the other node has not received',
     why: 'that is no reason to wait for the master: it had not gone on without that node',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       const goesOn = stallDisk(stage.server('n2'));
       const row = stage.row('n1');
       stage.server('n1').writeRow({ ...row, version: row.version + 1 });
@@ -177,7 +177,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I14 the master dies as sync is switched off, and the other node has not received that yet',
     why: 'that node has every acknowledged commit, and the master had not given it up',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const goesOn = stallDisk(stage.server('n2'));
       stage.configureStandbyNames('');
       stage.untilDecision('n1', 'sync-change');
@@ -201,7 +201,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I15 the new epoch names a member that is away',
     why: 'the witnesses keep that promise, and the member comes back alone',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n2)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n3');
       const commit = stage.writeThrough('n1');
       stage.expectOn(commit, ['n1', 'n2']);
@@ -224,7 +224,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I15 the worker of a new master dies before its promise is verified, and the next worker gets all votes',
     why: 'with all votes it keeps its epoch, and would send the witnesses a promise that was never verified',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const { epoch } = stage.row('n1');
       const goesOn = stallDisk(stage.server('n3'));
       const commit = stage.writeThrough('n1');
@@ -257,7 +257,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I1 the only witness of two nodes is replaced, and the nodes are cut off from each other meanwhile',
     why: 'a cluster that briefly has two voters is no two-node cluster, so neither node is a majority',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.at('n1', 'voter-removed', () => {
         stage.cluster.world.after(1, () => stage.cut('n1', ['n2', 'w1']));
@@ -274,7 +274,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I23 two of three witnesses have failed over, and all three are added again, the intact one first',
     why: 'no majority exists without the intact witness, but the other two can be removed at once',
     setting: { nodes: 2, witnesses: 3, names: '' },
-    play(stage) {
+    script(stage) {
       for (const name of ['w2', 'w3']) failsOver(stage, name);
       for (const place of [0, 1, 2]) addWitness(stage.cluster, place);
     },
@@ -288,7 +288,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I25 the only witness has a high latency',
     why: 'its vote takes several round trips, which is longer than a whole round of votes among nearby voters',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const { network, hosts, witnesses } = stage.cluster;
       for (const host of hosts)
         for (const { machine } of witnesses) {
@@ -309,7 +309,7 @@ export const witnesses: readonly Scenario[] = [
     name: 'I23 a witness is added again just after the other node was cut off',
     why: 'that node shows as streaming for a while, and without the change the former witness could elect it',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', 'n2');
       addWitness(stage.cluster, 0);
       stage.run(5000);

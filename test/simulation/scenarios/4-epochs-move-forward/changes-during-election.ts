@@ -31,7 +31,7 @@ export const changesDuringElection: readonly Scenario[] = [
     name: 'I6 a standby with accepted data loss streams from the master again while its election waits',
     why: 'it would be promoted beside a healthy master that its own WAL receiver hears',
     setting: { nodes: 3, names: 'ANY 1 (n1, n3)' },
-    play: healsInElection,
+    script: healsInElection,
     without: {
       rule: 'a master that was given up is heard all the same',
       replacements: one('core/detection/suspicion.js', 'k.forced?.before ?? k.registry', 'k.registry'),
@@ -42,13 +42,13 @@ export const changesDuringElection: readonly Scenario[] = [
     name: 'I6 with two nodes and a witness, a standby with accepted data loss streams from the master again during its election',
     why: 'the master has gone on degraded',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play: healsInElection,
+    script: healsInElection,
   },
   {
     name: 'I21 fencing_command of an abandoned election succeeds during the next election, whose own command fails',
     why: 'the old master may have been switched on again in between, or be another node by now',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       const candidate = stage.host('n2');
       candidate.hookMs = 20_000;
       stage.powerOff('n1');

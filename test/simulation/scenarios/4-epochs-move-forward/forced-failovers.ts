@@ -34,7 +34,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I6 an operator accepts the loss of voters that were cut off a moment ago',
     why: 'one of those voters may be a master with a lease, so only voters that were silent for T are given up',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.cut('n2', ['n1', 'n3']);
       acceptLoss(stage, 'n2');
@@ -49,7 +49,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I6 two operators accept data loss at once, on the two nodes that are left',
     why: 'each node may count both voters, and a majority of two is two whatever quorum is set to',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       const left = ['n4', 'n5'];
       stage.powerOff('n1', 'n2', 'n3');
       stage.run(40_000);
@@ -76,7 +76,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'every standby has priority 0, and an operator names one of them when the master is lost',
     why: 'priority 0 only keeps a node from standing by itself, and naming it loses nothing',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
-    play(stage) {
+    script(stage) {
       const commit = stage.writeThrough('n1');
       stage.powerOff('n1');
       stage.neverMaster(['n2', 'n3'], 40_000);
@@ -98,7 +98,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I21 an operator accepts data loss while a majority is present and the old master still acknowledges',
     why: 'the request waives the check that makes it safe not to wait for the lease of a synchronous master',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       acceptsAnyLoss(stage);
       stage.writeAll();
       stage.run(1000);
@@ -121,7 +121,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I7 an operator gives up the larger half of the cluster, which comes back behind a partition',
     why: 'that half is a majority of the old cluster and starts its own epochs, so one master must yield when they meet',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       const judge = acceptsAnyLoss(stage, []);
       const [lost, kept] = [
         ['n1', 'n4', 'n5'],
@@ -154,7 +154,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I13 a lagging standby is promoted in psql after the master died',
     why: 'no election checked that promotion, so a node with more WAL must not be treated as its standby',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       for (const { server } of stage.cluster.hosts) server.seemsToStream = true;
       stage.stallStream('n3');
       const commit = stage.writeThrough('n1');
@@ -177,7 +177,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I25 a standby in maintenance was once promoted in psql, and the master dies later',
     why: 'that standby may not lead, and it has less WAL than the others',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       const row = stage.row('n1');
       stage.server('n1').writeRow(withMaintenance({ ...row, version: row.version + 1 }, 'n3', true));
       stage.host('n1').hint();
@@ -201,7 +201,7 @@ export const forcedFailovers: readonly Scenario[] = [
     name: 'I17 the former master runs as a standby, and is promoted in psql before any node is elected',
     why: 'it gets all votes and sees nothing newer, but no cluster state records its timeline',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2', 'n3'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n1');
       server.crash('kill -9');
       stage.untilDecision('n1', 'server-started');

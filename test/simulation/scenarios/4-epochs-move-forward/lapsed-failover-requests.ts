@@ -14,7 +14,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     name: 'I6 data loss is accepted, only a peer sees the master again, and the standby is cut off much later',
     why: 'the peer has shown all the time that it streams from that master',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       stage.cut('n2', ['n1', 'n3']);
       stage.run(5000);
       stage.server('n2').failoverRequest = true;
@@ -37,7 +37,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     name: "I6 data loss is accepted, and the other nodes start a new epoch while the standby's worker hangs",
     why: 'a voter that was not polled was not silent, and no operator has given up the commits of that epoch',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1', 'n3');
       stage.cut('n2', 'n1');
       stage.run(3000);
@@ -68,7 +68,7 @@ export const lapsedFailoverRequests: readonly Scenario[] = [
     name: 'I6 an operator cancels the failover request before fencing_command has run',
     why: 'the command would stop a healthy master for an election that is abandoned right after',
     setting: { nodes: 3, names, settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       stage.isolate('n2');
       stage.run(20_000);
       stage.server('n2').failoverRequest = true;

@@ -26,7 +26,7 @@ export const leftoverBallots: readonly Scenario[] = [
     name: 'I1 the master has dismissed one leftover ballot when it meets the ballot of a real promotion',
     why: 'the polls that cleared the first ballot are older than the second ballot',
     setting: { nodes: 5, names: 'ANY 1 (n1, n3, n4, n5)', neverMaster: ['n2', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       leftBehind(stage, 'n2', 'n1', 2);
       stage.run(6000);
       stage.isolate('n2');
@@ -52,7 +52,7 @@ export const leftoverBallots: readonly Scenario[] = [
     name: 'I7 a slow node with a higher ballot gives its vote after the epoch was chosen',
     why: 'the node counts towards the majority, and its ballot may be the only trace of a promotion',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const slow = stage.server('n5');
       // The candidate waits in vain for n4 to be re-pointed.
       stage.server('n4').filesAreBroken = true;
@@ -73,7 +73,7 @@ export const leftoverBallots: readonly Scenario[] = [
     name: 'I7 a promoted server gets the vote of a witness that took part in a later election',
     why: 'the witness would put its cluster state on a majority, although the later election bypassed it',
     setting: { nodes: 4, witnesses: 1, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4'] },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => {
         stage.cut(['n2', 'n3'], ['n4', 'w1']);
         stage.endSessionOn('n4', 'n2');
@@ -105,7 +105,7 @@ export const leftoverBallots: readonly Scenario[] = [
     name: 'I17 a node follows a promotion under an old ballot, and then sees the former master',
     why: 'until its server stops for the copy, the node may flush the new cluster state and be counted for it',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.host('n1').killWorker();
       acceptsNoSessions(stage, 'n5');
       leftBehind(stage, 'n5', 'n2', 1);
@@ -132,7 +132,7 @@ export const leftoverBallots: readonly Scenario[] = [
     name: 'I17 a fenced node receives WAL of a failed promotion just as it finds the master',
     why: 'the last poll suggests a rewind, and pg_rewind cannot tell two timelines with one number apart',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => {
         stage.isolate('n2');
         stage.isolate('n3');

@@ -26,7 +26,7 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
     name: 'I6 a standby is cut off long after data loss was accepted in a session that is still open',
     why: 'the standby would give up a healthy cluster, and win with a higher epoch when the cut heals',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       comesToNothing(stage);
       acceptsAnyLoss(stage, ['S1', 'S2']);
       stage.isolate('n2');
@@ -43,7 +43,7 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
     name: 'I6 data loss is accepted a second time after the first request is outdated and the other nodes are lost',
     why: 'only the first request is outdated',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       comesToNothing(stage);
       stage.server('n2').failoverRequest = null;
       stage.run(2000);
@@ -61,7 +61,7 @@ export const outdatedAcceptedLosses: readonly Scenario[] = [
     name: 'I6 an operator cancels the failover request during its election',
     why: 'the operator has found that the other nodes are only cut off, and relies on the request ending with the session',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       acceptsAnyLoss(stage, ['S1', 'S2']);
       stage.isolate('n2');
       stage.run(20_000);

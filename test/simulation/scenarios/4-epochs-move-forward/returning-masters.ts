@@ -31,7 +31,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'A4 a commit between the promotion and the established epoch is not acknowledged',
     why: 'a majority of the others knows nothing of the new epoch, and the former master may come back among them',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       promotedBeforeAMinority(stage);
       stage.run(100);
       const commit = stage.write('n2');
@@ -61,7 +61,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'A4 the former master takes the lease again after an election for another epoch',
     why: 'without a new epoch, the contested one would seem newer than the commits acknowledged now',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       promotedBeforeAMinority(stage);
       formerMasterBoots(stage);
       stage.untilMaster('n1');
@@ -90,7 +90,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'A4 a returning master loses its local session just as it has the votes, after an election for another epoch',
     why: 'the votes of a claim are no lease yet, because their servers have not been polled',
     setting: { nodes: 5, witnesses: 2, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.at('n2', 'promoting', () => stage.cut(['n2', 'n3'], ['w1', 'w2']));
       promotedBeforeAMinority(stage);
       stage.heal('n1', ['w1', 'w2']);
@@ -110,7 +110,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'A8 two servers promoted from the same point have the same timeline number',
     why: 'PostgreSQL and pg_rewind notice nothing: "no rewind required", rc 0, on diverged data',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1');
       stage.at('n2', 'promoting', () => stage.isolate('n2'));
       stage.untilDecision('n2', 'promoted');
@@ -139,7 +139,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B2 the former master returns as a standby while a member of R is gone for good',
     why: 'it has every acknowledged commit, and too few members of R are left to prove that otherwise',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       const commit = stage.writeThrough('n1');
       stage.powerOff('n3');
       stage.server('n1').crash('kill -9');
@@ -162,7 +162,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B9 the master of an old epoch stays writable and has no worker',
     why: 'it answers as a master, and an election that waits for it waits for ever',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.isolate('n1');
       killWorkerAndGuard(stage.host('n1'));
       stage.untilMaster('n2');
@@ -190,7 +190,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B9 a former master boots before its worker, and its server still acknowledges',
     why: 'with sync off only stopping the server helps, so the first poll that shows a newer master decides',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1');
       stage.untilAnyMaster(['n2', 'n3']);
       stage.run(1000);
@@ -210,7 +210,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B11 a master claims again under write load',
     why: 'a node that reads its own position first finds every voter ahead',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       // Without all votes, the claim needs a full election.
       stage.powerOff('n3');
       const until = stage.now + 2000;
@@ -243,7 +243,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B12 the worker of a healthy master hangs for longer than the lease',
     why: 'a short hang must not cost a crash recovery, because nothing is acknowledged without the standbys',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       const { incarnation } = stage.server('n1');
       stage.host('n1').stallWorker();
       // Too short for the guard to stop the server.
@@ -268,7 +268,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B12 the network of the master is down for less than the lease',
     why: 'all voters are healthy, and only answer late',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const { incarnation } = stage.server('n1');
       stage.cluster.watcher.steady = true;
       stage.isolate('n1');
@@ -292,7 +292,7 @@ export const returningMasters: readonly Scenario[] = [
     name: 'B12 sync off: a master that is cut off stops its server as soon as the lease lapses',
     why: 'without synchronous standbys, only stopping the server keeps it from acknowledging beside another master',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       withoutGuard(stage.host('n1'));
       stage.writeAll();
       stage.isolate('n1');

@@ -58,7 +58,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 sync off: an operator sets the standby names by ALTER SYSTEM on the master',
     why: 'commits would wait for a standby, but the cluster state would say that sync is off',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       alterStandbyNames(stage, 'ANY 1 (n2, n3, n4, n5)');
       stage.run(60_000);
@@ -78,7 +78,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 the standby names require both a node and an external receiver',
     why: 'while that receiver streams the cluster would count as being set up, and the cluster state would say that sync is off',
     setting: { nodes: 6, names: '' },
-    play(stage) {
+    script(stage) {
       barmanStreams(stage);
       stage.configureStandbyNames('ANY 2 (n1, n2, barman)');
       stage.run(60_000);
@@ -94,7 +94,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I25 the standby names require only an external receiver, which is away briefly, and the master is lost later',
     why: 'the cluster would count as degraded for good, and every node would wait for the master',
     setting: { nodes: 6, names: '' },
-    play(stage) {
+    script(stage) {
       barmanStreams(stage);
       stage.configureStandbyNames('barman');
       stage.run(30_000);
@@ -120,7 +120,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I25 sync on: an operator misspells all standby names, and the master is lost later',
     why: 'sync would be switched off without a warning',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       stage.configureStandbyNames('ANY 1 (node2, node3)');
       stage.run(30_000);
@@ -143,7 +143,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 sync off: an operator requires two standbys by ALTER SYSTEM, and one stalls while the worker adopts that',
     why: "the change is abandoned, and lifting the commit hold would drop the operator's standby names",
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       alterStandbyNames(stage, 'ANY 2 (n2, n3)');
       stage.untilDecision('n1', 'sync-change', 20_000);
@@ -166,7 +166,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 postgresql.conf gets a syntax error above synchronous_standby_names, and the master is cut off later',
     why: 'pg_file_settings ends at the error, so the setting would seem to be gone and sync would be switched off',
     setting: { nodes: 5, names: 'FIRST 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       stage.server('n1').filesAreBroken = true;
       stage.run(20_000);
@@ -192,7 +192,7 @@ export const changedSettings: readonly Scenario[] = [
       names: '',
       settings: { keepaliveTimeMs: 20_000, keepaliveCount: 3, leaseTtlMs: 40_000 },
     },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(5000);
       reloadSettings(stage, { leaseTtlMs: 10_000, keepaliveTimeMs: 5000 });
@@ -211,7 +211,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I25 T and lease_ttl are raised by a reload while the workers keep running',
     why: 'votes expire after their original lifetime, but would be renewed at the new pace',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(5000);
       reloadSettings(stage, { keepaliveTimeMs: 20_000 });
@@ -230,7 +230,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 sync is switched off, and an operator misspells the standby names by ALTER SYSTEM and then corrects them',
     why: "the corrected names would pass for the worker's earlier ones, and the cluster state would say that sync is off",
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       stage.configureStandbyNames('');
       stage.run(30_000);
@@ -253,7 +253,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 sync off: an operator sets the standby names while the worker is stopped, and a node is away when it starts',
     why: 'its claim would reset names that nobody has read',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       stage.powerOff('n5');
       stage.host('n1').stopWorker();
@@ -274,7 +274,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I25 the only synchronous standby is removed, and the master is lost later',
     why: 'the cluster would count as degraded, and every node would wait for the master',
     setting: { nodes: 5, names: 'FIRST 1 (n2)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       removeNode(stage, 'n2');
       stage.run(60_000);
@@ -296,7 +296,7 @@ export const changedSettings: readonly Scenario[] = [
     name: 'I10 the only synchronous standby is removed, and is added again later',
     why: 'only the registry remembers standby names that were set by ALTER SYSTEM',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       alterStandbyNames(stage, 'ANY 1 (n1, n2)');
       stage.run(30_000);
       const { nodes } = stage.row('n1');

@@ -45,7 +45,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I25 an operator sets primary_conninfo on the standbys without application_name',
     why: 'the master does not recognise these streams, so commits would wait for ever',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       for (const name of ['n2', 'n3']) setConninfo(stage, name, 'host=n1 port=5432 user=repl password=new');
       stage.run(60_000);
@@ -62,7 +62,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I25 an operator sets primary_conninfo on the standbys with application_name in capitals',
     why: 'PostgreSQL counts these streams, but the cluster state would say that no standby has the acknowledged commits',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       for (const name of ['n2', 'n3']) setConninfo(stage, name, streamConninfo(name.toUpperCase(), 'n1'));
       stage.run(60_000);
@@ -80,7 +80,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I10 an operator gives two standbys the same primary_conninfo, with the name of one of them',
     why: 'the WAL of the other standby would count for the named one',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       setConninfo(stage, 'n2', streamConninfo('n3', 'n1'));
       stage.run(60_000);
@@ -96,7 +96,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I10 an operator swaps the primary_conninfo of two standbys',
     why: 'each standby passes for the other, and both names show in pg_stat_replication',
     setting: { nodes: 5, names: 'FIRST 1 (n2)', onlyOnMaster: true },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       setConninfo(stage, 'n2', streamConninfo('n3', 'n1'));
       setConninfo(stage, 'n3', streamConninfo('n2', 'n1'));
@@ -113,7 +113,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I25 node_name is changed on all servers by a reload',
     why: 'each server would pass for another one, and no node would have a majority',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       for (const name of ['n1', 'n2', 'n3']) stage.server(name).nodeName = `db-${name}`;
       stage.run(60_000);
@@ -131,7 +131,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I10 sync is switched on with * as the standby name',
     why: 'PostgreSQL then waits for a standby, but the cluster state would say that sync is off',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       stage.configureStandbyNames('ANY 1 (*)');
       stage.run(60_000);
@@ -151,7 +151,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I25 standby names set by ALTER SYSTEM name an external receiver, and the worker restarts while no standby has the last cluster state',
     why: 'the commit hold would replace the names and the claim would reset it, so commits would stop waiting for the receiver',
     setting: { nodes: 6, names: '' },
-    play(stage) {
+    script(stage) {
       barmanStreams(stage);
       alterStandbyNames(stage, 'barman');
       stage.run(30_000);
@@ -167,7 +167,7 @@ export const editedSettings: readonly Scenario[] = [
     name: 'I25 an operator sets standby names by ALTER SYSTEM while no worker runs and no standby has the last cluster state',
     why: 'the worker has reported the desired configuration, but sync would stay off',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       restartsBesideLaggards(stage, ['n2', 'n3'], () => {
         stage.host('n1').killWorker();
         alterStandbyNames(stage, 'ANY 1 (n2, n3)');

@@ -112,7 +112,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I16 the only synchronous standby is removed, and the cluster state that ends sync reaches nobody',
     why: 'the next worker takes the old standby names for those of an external receiver, and empties them after T',
     setting: { nodes: 5, names: 'FIRST 1 (n2)' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       let takesStandbys = () => {};
       stage.writeThrough('n1');
@@ -145,7 +145,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 an operator undoes ALTER SYSTEM while the cluster state that switches sync on reaches no majority',
     why: 'that ends the commit hold, while nodes with the new cluster state assume that the master cannot acknowledge alone',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeThrough('n1');
       for (const name of ['n3', 'n4', 'n5']) stage.stallStream(name);
       alterStandbyNames(stage, 'ANY 1 (n2, n3)');
@@ -166,7 +166,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 an operator empties the standby names while no standby streams and the degraded cluster state reaches nobody',
     why: 'the newest cluster state promises nothing, but the standbys are elected by the previous one',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play: (stage) =>
+    script: (stage) =>
       whileDegrading(stage, () => {
         stage.run(3000);
         alterStandbyNames(stage, '');
@@ -177,7 +177,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 the standby names are emptied during a worker restart, while the degraded cluster state reaches nobody',
     why: 'the next worker keeps the epoch, and has never seen other standby names',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play: (stage) => whileDegrading(stage, () => emptyWithoutWorker(stage)),
+    script: (stage) => whileDegrading(stage, () => emptyWithoutWorker(stage)),
     without: {
       rule: 'a new worker checks the standby names against the cluster states of its voters',
       replacements: one(
@@ -192,7 +192,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 the standby names are emptied during a worker restart, and no standby has replayed the start of sync',
     why: 'the standbys show a cluster state that promises nothing, but are elected by the last one that they flushed',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const replays = ['n2', 'n3'].map((name) => pausesReplay(stage.server(name)));
       stage.configureStandbyNames('ANY 1 (n2, n3)');
       stage.untilDecision('n1', 'sync-changed');
@@ -213,7 +213,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I8 a new master accepts no standby, and an operator empties the standby names during a worker restart',
     why: 'the next worker keeps an epoch that is on no majority, and the others are elected by the previous epoch',
     setting: { nodes: 3, names: 'FIRST 1 (n2)' },
-    play(stage) {
+    script(stage) {
       stage.writeThrough('n1');
       const takesStandbys = takesNoStandby(stage.server('n2'));
       stage.server('n1').crash('kill -9');
@@ -239,7 +239,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 a firewall blocks the master, and an operator empties the standby names again after the worker restored them',
     why: "the cluster state that ends sync is pending by then, and no candidate waits for the master's lease",
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       stage.writeThrough('n1');
       acceptsNoSessions(stage, 'n1');
@@ -256,7 +256,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 an operator resets the standby names while only the new member has the cluster state that adds it to R',
     why: "a node that is not in the majority's R would confirm commits",
     setting: { nodes: 5, names: 'ANY 1 (n2)' },
-    play(stage) {
+    script(stage) {
       stage.writeThrough('n1');
       for (const name of ['n2', 'n4', 'n5']) stage.stallStream(name);
       stage.configureStandbyNames('ANY 1 (n2, n3)');
@@ -274,7 +274,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 an operator empties the standby names twice, and the only reachable voter never learned that sync is on',
     why: 'a node that is cut off has the established cluster state with sync on, and waits for no lease when it is elected',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       syncIsOnWithoutN3(stage);
       stage.writeThrough('n1');
       const takesStandbys = takesNoStandby(stage.server('n1'));
@@ -291,14 +291,14 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 an operator empties the standby names twice, and no standby has replayed the start of sync',
     why: 'no visible cluster state has sync on, but the standbys are elected by the last one that they flushed',
     setting: { nodes: 5, names: '' },
-    play: (stage) => endsUnreplayedSync(stage),
+    script: (stage) => endsUnreplayedSync(stage),
     without: byVisibleStates,
   },
   {
     name: 'I10 an operator empties the standby names twice, the second time during a worker restart',
     why: 'the next worker finds empty standby names, and no cluster state with sync on',
     setting: { nodes: 5, names: '' },
-    play: (stage) => endsUnreplayedSync(stage, () => emptyWithoutWorker(stage)),
+    script: (stage) => endsUnreplayedSync(stage, () => emptyWithoutWorker(stage)),
     without: {
       rule: 'an unreplayed cluster state may have sync on although no visible one does',
       replacements: one(
@@ -313,7 +313,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
     name: 'I10 a new worker finds empty standby names, and loses the only standby with the previous cluster state after its claim',
     why: 'the remaining voter shows an older cluster state that promises nothing, although sync is still configured',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       syncIsOnWithoutN3(stage);
       whileDegrading(stage, () => {
         stage.at('n1', 'lease-kept', () => {

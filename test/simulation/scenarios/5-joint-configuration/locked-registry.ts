@@ -43,7 +43,7 @@ export const lockedRegistry: readonly Scenario[] = [
     name: 'I10 the answer to the write that switches sync on is lost, and the registry is locked',
     why: 'by the last cluster state that was read, the commit hold is a leftover and no commit has to wait',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       stage.run(20_000);
       lockedAfter(stage, (row) => row.syncNeeded > 0);
@@ -57,7 +57,7 @@ export const lockedRegistry: readonly Scenario[] = [
     name: 'I10 the answer to the write that ends degraded mode is lost, and the registry is locked',
     why: 'by the last cluster state that was read, no standby has to confirm',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const { recovery } = stage.server('n1');
       const takesStandbys = takesNoStandby(stage.server('n1'));
       stage.untilDecision('n1', 'went-async');
@@ -72,7 +72,7 @@ export const lockedRegistry: readonly Scenario[] = [
     name: 'I29 sync off: the answer to a handover in a pause is lost, the registry is locked, and the worker dies before a cut',
     why: 'by the last cluster state that was read, no other node is promoted, so the guard stands down',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const n1 = stage.server('n1');
       const row = stage.row('n1');
       n1.writeRow(withPause({ ...row, version: row.version + 1 }, 'on'));
@@ -93,7 +93,7 @@ export const lockedRegistry: readonly Scenario[] = [
     name: 'I26 the registry is locked while sync is switched on',
     why: 'the change is abandoned, and commits must not wait for the end of that lock',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const { recovery } = stage.server('n1');
       stage.run(20_000);
       stage.at('n1', 'sync-change', () => {

@@ -23,7 +23,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     name: 'I15 the only synchronous standby has a higher latency than the other one',
     why: 'the claim has a majority before it has polled that standby, so commits would go on without it and a failover would block',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       farAway(stage, 'n2', 40);
       stage.run(5000);
       restartWorker(stage);
@@ -45,7 +45,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     name: "I15 the master's worker restarts under write load while one standby is down",
     why: 'the remaining standby would have to catch up with a moving position, so the epoch would begin without it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       farAway(stage, 'n2', 5);
       stage.run(5000);
       stage.powerOff('n3');
@@ -70,7 +70,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     name: 'I20 a master claims while the other node is down, and its connection to the witness is reset',
     why: 'the claim gives that node T, and a vote that is lost for milliseconds would end a healthy master',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.run(16_000);
       stage.powerOff('n2');
       stage.run(1000);
@@ -96,7 +96,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     name: 'I25 a worker dies between writing the commit hold and the reload, and one walsender reads the hold',
     why: 'every session shows the right names, and the only synchronous standby counts for nothing',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       server.alterSystem({ autoNames: holdNames });
       // That walsender was late for the previous reload.

@@ -14,7 +14,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I15 a standby that went on with the old master seems to confirm cluster states that it does not have',
     why: 'it shows as streaming for a moment at each attempt, and its flush position is on the old timeline',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       asksForOldTimeline(stage, 'n5', 'n2');
       stage.cut(['n1', 'n5'], ['n2', 'n3', 'n4']);
       // Nobody acknowledges these commits, but n5 receives them.
@@ -55,7 +55,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I25 a standby that went on with the old master shows as streaming in most polls',
     why: 'each such poll would restart the wait before its rewind',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.server('n5').seemsToStream = true;
       stage.server('n5').recovery.refusedAfterMs = 8000;
       stage.cut(['n1', 'n5'], ['n2', 'n3', 'n4']);
@@ -76,7 +76,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I25 a host vanishes, and the remaining standby must be rewound before it can follow',
     why: 'the connection to the host that vanished shows as streaming until wal_sender_timeout',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(1000);
       stage.resetStream('n2');
       for (let i = 0; i < 20; i++) stage.write('n1');
@@ -96,7 +96,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I12 the old master comes back with more WAL of its timeline just as its successor dies',
     why: 'it briefly shows as following the third master, and PostgreSQL would release commits by its flush position',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
-    play: backWithTail,
+    script: backWithTail,
     without: {
       rule: 'a node on an earlier timeline follows only when this server sends WAL to it',
       replacements: one('core/election/freeze.js', 'isOnEarlierTimeline(k, name)', 'false'),
@@ -107,7 +107,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I10 a member of R receives more of the old timeline while the new master is cut off',
     why: 'the new master claims again, and its earlier R does not show which nodes can follow now',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       strayMember(stage);
       stage.heal(['n2', 'n4'], ['n3', 'n5']);
       stage.untilMaster('n2', 120_000);
@@ -128,7 +128,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I10 a member of R with more of the old timeline is unreachable while the new master claims',
     why: 'the connection to it still shows as streaming',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       strayMember(stage);
       stage.heal(['n2', 'n4'], ['n5']);
       stage.untilMaster('n2', 120_000);
@@ -155,7 +155,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I10 a member of R has more of the old timeline, and the other members lag for longer than T while the new master claims',
     why: 'the claim would fall back on the previous R, including that member',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const [late, lagMs] = [['n4', 'n5'], 18_000];
       strayMember(stage);
       stage.heal(['n2', 'n4'], ['n3', 'n5']);
@@ -190,7 +190,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I12 a standby that cannot follow has sent no reply yet when the candidate polls',
     why: 'its walsender shows as streaming, and shows no flush position beyond what was sent',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
-    play: (stage) => backWithTail(stage, 6),
+    script: (stage) => backWithTail(stage, 6),
     without: {
       rule: 'a node follows only when it has reported its flush position',
       replacements: one(
@@ -205,7 +205,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I15 during a claim, a dead walsender reports for a member of R that cannot follow',
     why: 'it shows what that member had before it went on with the old timeline',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play: claimsWithDeadSender,
+    script: claimsWithDeadSender,
     without: {
       rule: 'a node follows only if all its WAL was sent from here',
       replacements: one(
@@ -220,7 +220,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I15 a dead walsender reports for a node that the claim has left out of R',
     why: 'a standby that streams with little lag joins R',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play: claimsWithDeadSender,
+    script: claimsWithDeadSender,
     without: {
       rule: 'a node that was seen on an earlier timeline joins R only when it has flushed a cluster state of this one',
       replacements: one('core/replication/master-sync.js', '!isOnEarlierTimeline(k, name)', 'true'),
@@ -231,7 +231,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     name: 'I15 a member of the new R briefly follows the old master, whose claim fails',
     why: 'its ballot is left over, and the new master would re-point it while commits rely on its flush position',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const { network } = stage.cluster;
       const [old, lost] = [stage.server('n1'), ['n3', 'n5']];
       stage.at('n2', 'promoting', () => {

@@ -38,7 +38,7 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     name: 'I15 the only standby of a new master misses the timeline switch',
     why: 'pg_stat_replication suggests that the new epoch is on a majority',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play: (stage) =>
+    script: (stage) =>
       withBranchMissed(stage, 'n3', () => {
         stage.powerOff('n1');
         stage.untilDecided('n2', 'promoted');
@@ -51,7 +51,7 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     name: 'I15 one member of the new R misses the timeline switch',
     why: 'another member has the cluster state, which satisfies ANY 1, but either member could then confirm commits',
     setting: five,
-    play: (stage) =>
+    script: (stage) =>
       withBranchMissed(stage, 'n3', () => {
         stage.powerOff('n1');
         stage.untilMaster('n2');
@@ -68,7 +68,7 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     name: 'I15 a member of R misses the timeline switch, and the worker that waited for it restarts',
     why: 'a claim with all votes keeps its epoch, and would set the standby names of the cluster state',
     setting: five,
-    play: (stage) =>
+    script: (stage) =>
       withBranchMissed(stage, 'n3', () => {
         stage.server('n1').stop(() => undefined);
         stage.host('n1').killWorker();
@@ -89,7 +89,7 @@ export const missedTimelineSwitch: readonly Scenario[] = [
     name: 'I10 a standby that was away during the failover misses the timeline switch',
     why: 'the standby streams with little lag, so it would join R',
     setting: five,
-    play: (stage) =>
+    script: (stage) =>
       withBranchMissed(stage, 'n3', () => {
         stage.powerOff('n3');
         stage.until('n3 has left R', () => !stage.row('n2').syncMembers.includes('n3'), 120_000);

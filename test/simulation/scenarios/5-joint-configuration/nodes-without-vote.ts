@@ -75,7 +75,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 a node is added, and the master is lost as soon as that node is a voter or a member of R',
     why: 'an election holds only voters, and would wait for a member of R that is not one',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
-    play(stage) {
+    script(stage) {
       register(stage, withoutN4(stage));
       const counts = () => isVoter(stage, 'n4') || stage.row('n2').syncMembers.includes('n4');
       stage.until('n4 counts', counts);
@@ -88,7 +88,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 a node is added to replace a lost one, the master is lost before it may vote, and the lost node returns',
     why: 'a server that has just started gives no vote, and two of the three voters are present',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
-    play(stage) {
+    script(stage) {
       const n4 = withoutN4(stage);
       stage.powerOff('n3');
       stage.run(30_000);
@@ -111,7 +111,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 a lost master gets a new address before it comes back',
     why: 'it has no vote by then and gets one only when it streams, so it must rejoin first',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1');
       const master = stage.untilAnyMaster(['n2', 'n3']);
       stage.run(5000);
@@ -135,7 +135,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 the only standby gets a new address, and the witness has a higher latency than the standby',
     why: 'the witness briefly lacks each change of R, and the standby can leave the voters only while the witness is up to date',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const { hosts, network, witnesses } = stage.cluster;
       const [far] = witnesses;
       if (far === undefined) return;
@@ -164,7 +164,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 the only standby has a new address when sync is switched on, and the witness is away',
     why: 'its vote is needed, so it cannot leave the voters, and commits must still wait for it',
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cut('w1', ['n1', 'n2']);
       stage.run(30_000);
       move(stage, 'n2', 'n1');
@@ -186,7 +186,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 sync is switched on while one standby has a new address and the other votes but does not stream',
     why: 'its vote is not needed, but it cannot leave the voters unless another standby receives that cluster state',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stopsStreaming(stage, 'n3');
       losesMasterAfterMove(stage);
     },
@@ -200,7 +200,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 sync is switched on while one standby has a new address and the other streams but flushes nothing',
     why: "the other standby's disk hangs, so it receives the cluster state without storing it",
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.stallStream('n3');
       losesMasterAfterMove(stage, 'ANY 1 (n1, n2)');
     },
@@ -214,7 +214,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 sync is switched on while one standby has a new address, the other does not stream, and one of two witnesses is away',
     why: 'a witness that is away receives no cluster state either',
     setting: { nodes: 3, witnesses: 2, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cut('w1', ['n1', 'n2', 'n3', 'w2']);
       stopsStreaming(stage, 'n3');
       losesMasterAfterMove(stage);
@@ -229,7 +229,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 a standby whose replay is paused gets a new address, and the master is lost',
     why: 'by the cluster state that it has replayed, another server has its name',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.server('n2').recovery.paused = true;
       stage.run(1000);
       move(stage, 'n2', 'n1');
@@ -250,7 +250,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 a node is registered while its replay is paused, and the master is lost',
     why: 'its worker believes that it is not registered, and no other node could take over',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       const n2 = stage.row('n1').nodes.filter(({ name }) => name === 'n2');
       removeNodes(stage, 'n2');
       stage.host('n1').hint();
@@ -275,7 +275,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I23 another server gets the name of a node that was given up, and the old host comes back beside one voter',
     why: 'two servers would each count the same vote as their own, so two majorities could be disjoint',
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       const [spare] = withoutN4(stage);
       if (spare === undefined) return;
       killWorkerAndGuard(stage.host('n4'));
@@ -313,7 +313,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     name: 'I17 a node that followed an unfinished promotion has a new address, and the promoted server is copied from another master',
     why: 'both have a timeline of that number, and PostgreSQL would let the node stream on',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       promotedWithOneFollower(stage);
       stage.powerOff('n3');
       stage.powerOff('n2');

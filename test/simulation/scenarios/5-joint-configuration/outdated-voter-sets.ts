@@ -100,20 +100,20 @@ export const outdatedVoterSets: readonly Scenario[] = [
     name: 'I23 witnesses are added, a node that lacks those changes is promoted, and the network splits',
     why: "its new epoch takes the voters from the witnesses' cluster state",
     setting: { nodes: 2, witnesses: 3, names },
-    play: addedAndPromoted(false),
+    script: addedAndPromoted(false),
   },
   {
     name: 'I23 a node that missed the addition of witnesses is promoted, and an operator changes the registry before its epoch is recorded',
     why: 'after that change, the cluster state that elected it no longer seems newer than its own',
     setting: { nodes: 2, witnesses: 3, names },
-    play: addedAndPromoted(true),
+    script: addedAndPromoted(true),
     without: takesChanges,
   },
   {
     name: 'I23 a node that missed the replacement of a witness is promoted, its worker dies, and an operator changes the registry there',
     why: 'at the next election its own cluster state passes for the newest, and the former witness makes a majority',
     setting: { nodes: 2, witnesses: 2, names },
-    play(stage) {
+    script(stage) {
       replaceWitness(stage, 'w1', 'w2', ['n2']);
       stage.powerOff('n1');
       stage.at('n2', 'promoting', () =>
@@ -133,7 +133,7 @@ export const outdatedVoterSets: readonly Scenario[] = [
     name: 'I23 a node that missed the replacement of a witness is promoted in psql beside a live master, and its registry is changed',
     why: 'no ballot records that promotion',
     setting: { nodes: 2, witnesses: 2, names },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n2');
       replaceWitness(stage, 'w1', 'w2', ['n2']);
       killWorkerAndGuard(stage.host('n2'));
@@ -150,7 +150,7 @@ export const outdatedVoterSets: readonly Scenario[] = [
     name: 'I14 the witness whose cluster state elected a node is lost during the promotion, and a late vote keeps the lease',
     why: 'the new epoch must build on the cluster state that the election used, whichever voters are held by then',
     setting: { nodes: 3, witnesses: 3, names, neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const n2 = stage.server('n2');
       replaceWitness(stage, 'w2', 'w3', ['n2', 'w1']);
       stage.powerOff('n1');

@@ -34,7 +34,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A1 a member that alone has a commit is removed from the standby names',
     why: 'the new set is promised only the commits acknowledged after the change',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.stallStream('n2');
       stage.expectOn(stage.writeThrough('n1'), ['n1', 'n3']);
       stage.configureStandbyNames('ANY 1 (n2)');
@@ -50,7 +50,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A1 k is raised while a commit is on one member only',
     why: 'one re-pointed member would then be enough, although the commit never had two confirmations',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.stallStream('n3');
       stage.expectOn(stage.writeThrough('n1'), ['n1', 'n2']);
       stage.configureStandbyNames('ANY 2 (n2, n3)');
@@ -66,7 +66,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A1 degraded mode ends while the returning standby lacks the commits acknowledged meanwhile',
     why: 'leaving degraded adds members and raises k at once',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       degrade(stage);
       const commit = stage.writeThrough('n1');
       stage.run(100);
@@ -87,7 +87,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A1 the new epoch names a lagging member, whose worker reads that before its server receives it',
     why: 'a cluster state read on a server that has since died is on no majority, and promises commits that no node has',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const late = ['n3', 'n4', 'n5'];
       const ends = late.map((name) => stallDisk(stage.server(name)));
       stage.expectOn(stage.writeThrough('n1'), ['n1', 'n2']);
@@ -114,7 +114,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A2 the checkpointer is in long fsyncs when a standby is promoted',
     why: 'only the checkpointer switches waiting on; names set just before pg_promote come too late',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', onlyOnMaster: true },
-    play(stage) {
+    script(stage) {
       stage.server('n2').checkpointerBusyUntil = stage.now + 60_000;
       stage.server('n1').crash('kill -9');
       let slipped = false;
@@ -143,7 +143,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'I19 sync is switched on while the master’s worker cannot reach a standby that streams',
     why: 'nobody else would put it under the commit hold before it is promoted, and then its checkpointer may be late',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n2');
       const { accept } = server;
       server.accept = (...call) => {
@@ -181,7 +181,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'I19 a degraded master dies with its worker, and the next worker finds its server dead',
     why: 'its standby names are empty, and that worker does not know that sync is configured when it fences the server',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n2');
       stage.untilDecision('n1', 'went-async');
       stage.run(1000);
@@ -218,7 +218,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A2 the checkpointer is in long fsyncs when degraded mode ends',
     why: 'SHOW has the new names at once, and commits do not wait',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       degrade(stage);
       stage.server('n1').checkpointerBusyUntil = stage.now + 20_000;
       comesBack(stage, 'n3');
@@ -238,7 +238,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'A2 a walsender that has not reloaded releases a commit by the old k',
     why: 'each walsender has its own copy of k, and ANY shows priority 1 for every k',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       const sender = stage.server('n1').senders.find(({ name }) => name === 'n2');
       if (sender === undefined) throw new Error('n2 does not stream');
       const reload = sender.reload.bind(sender);
@@ -264,7 +264,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'the change to the first synchronous set is abandoned, and sync is switched off again',
     why: 'the commit hold would stay for ever, because no standby names are compared while sync is not managed',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.stallStream('n2');
       stage.configureStandbyNames('ANY 2 (n2, n3)');
       untilAbandoned(stage);
@@ -282,7 +282,7 @@ export const syncSetChanges: readonly Scenario[] = [
     name: 'I8 a standby is promoted while a reset of the commit hold is in its files but was never reloaded',
     why: 'the hold still shows, and the reload of the promotion itself would lift it',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', onlyOnMaster: true },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       stage.server('n2').alterSystem({ autoNames: null });
       stage.at('n2', 'promoted', () => stage.isolate('n2'));

@@ -68,8 +68,8 @@ function moveN3(stage: Stage): () => void {
   return () => tell('n3', stage.untilAnyMaster(['n1', 'n2']));
 }
 
-const cutWhileN3Moves: Pick<Scenario, 'play' | 'without'> = {
-  play(stage) {
+const cutWhileN3Moves: Pick<Scenario, 'script' | 'without'> = {
+  script(stage) {
     stage.writeAll();
     const back = moveN3(stage);
     stage.cut('n1', 'n2');
@@ -90,7 +90,7 @@ export const voterChanges: readonly Scenario[] = [
     name: "I23 a node is added again at another address before the master's worker has acted on its removal",
     why: 'its old server still votes, so one step would create two disjoint majorities',
     setting: { nodes: 4, names: '', neverMaster: ['n3', 'n4'] },
-    play(stage) {
+    script(stage) {
       takesNameOfN3(stage);
       stage.cut(['n1', 'n4'], ['n2', 'n3']);
       removeNode(stage, 'n3');
@@ -105,7 +105,7 @@ export const voterChanges: readonly Scenario[] = [
     name: 'I23 the conninfo of a node is changed to lead to another server',
     why: 'its old server still votes, so one statement would create two disjoint majorities',
     setting: { nodes: 4, names: '', neverMaster: ['n3', 'n4'] },
-    play(stage) {
+    script(stage) {
       takesNameOfN3(stage);
       stage.cut(['n1', 'n4'], ['n2', 'n3']);
       readdress(stage, 'n4');
@@ -118,7 +118,7 @@ export const voterChanges: readonly Scenario[] = [
     name: 'I25 one statement changes every conninfo, and none of the new ones works',
     why: 'a new conninfo restarts the session, and a master that loses all sessions is fenced before anybody can correct them',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const isWrong = (name: string) =>
         stage.row('n1').voters.some((voter) => voter.name === name && voter.conninfo.includes('/missing'));
       connectingTakes(stage, (name) => (isWrong(name) ? null : 0));
@@ -142,7 +142,7 @@ export const voterChanges: readonly Scenario[] = [
     name: 'I26 one statement changes every conninfo, and connections take 50 ms',
     why: 'two votes that are away at once are a majority',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const { epoch } = stage.row('n1');
       connectingTakes(stage, () => 50);
       changeNodes(stage, (nodes) =>
@@ -162,7 +162,7 @@ export const voterChanges: readonly Scenario[] = [
     name: 'I23 a member of R is removed and added again in one transaction, and others are added later',
     why: 'a voter that could not leave R would keep every later node from voting',
     setting: { nodes: 5, names: 'ANY 1 (n1, n3)' },
-    play(stage) {
+    script(stage) {
       const added = stage.row('n1').nodes.filter(({ name }) => /n[45]/.test(name));
       removeNodes(stage, 'n4', 'n5');
       stage.until('three voters', () => stage.row('n1').voters.length === 3);
@@ -191,7 +191,7 @@ export const voterChanges: readonly Scenario[] = [
     name: 'I16 one standby is down, and the conninfo of the other one gets a hostaddr',
     why: 'that standby streams all the time, so commits must keep waiting for it',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n3');
       stage.run(20_000);
       stage.forgetDecisions();

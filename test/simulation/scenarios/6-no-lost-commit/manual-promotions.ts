@@ -38,7 +38,7 @@ export const manualPromotions: readonly Scenario[] = [
     name: 'I11 a member of R is promoted by hand, and the master dies',
     why: 'it cannot follow the candidate, but everything that it confirmed lies before its fork',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play: expectSuccessor,
+    script: expectSuccessor,
     without: {
       rule: 'a member that forked off before the end of the candidate counts',
       replacements: one('core/election/freeze.js', '...forkedOff(k, e, obs), ', ''),
@@ -49,7 +49,7 @@ export const manualPromotions: readonly Scenario[] = [
     name: 'I13 sync off: a standby is promoted by hand, and the master dies',
     why: 'its log is the longer one and on the later timeline, and it lacks what the other standby has',
     setting: { nodes: 3, names: '' },
-    play: expectSuccessor,
+    script: expectSuccessor,
     without: {
       rule: 'a manual promotion is compared by its fork',
       replacements: forkUnknown,

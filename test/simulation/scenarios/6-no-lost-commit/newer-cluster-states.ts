@@ -21,7 +21,7 @@ export const newerClusterStates: readonly Scenario[] = [
     name: 'I13 two unrecorded promotions have the same timeline number, and the master was re-elected between them',
     why: 'both follow the same earlier promotion, and the longer log lacks an epoch',
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       promotedWithOneFollower(stage);
       for (let i = 0; i < 600; i++) stage.write('n2');
       stage.bootServerFirst('n1');
@@ -48,7 +48,7 @@ export const newerClusterStates: readonly Scenario[] = [
     name: 'I13 a member of R is promoted in psql while it is cut off, and the master drops it from R and is lost',
     why: 'it has the later timeline, and by its own cluster state it has every commit',
     setting: { nodes: 3, names: 'ANY 2 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       promotedInPsql(stage);
       stage.writeThrough('n1');
       stage.powerOff('n1');
@@ -65,7 +65,7 @@ export const newerClusterStates: readonly Scenario[] = [
     name: 'I23 a standby is promoted in psql, and two voters are added while it is away',
     why: 'five voters would elect it, and it would go on with a majority of the three in its own cluster state',
     setting: { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const added = stage.row('n1').nodes.filter(({ name }) => /n[45]/.test(name));
       removeNodes(stage, 'n4', 'n5');
       stage.until('three voters', () => stage.row('n1').voters.length === 3);
@@ -97,7 +97,7 @@ export const newerClusterStates: readonly Scenario[] = [
     name: 'I25 a standby is promoted in psql and written to, a voter is removed, and the master is lost',
     why: 'the node with the longer log may not lead, so no candidate may wait for it',
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       promotedInPsql(stage);
       removeNodes(stage, 'n4');
       stage.run(10_000);

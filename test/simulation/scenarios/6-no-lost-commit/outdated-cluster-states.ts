@@ -18,7 +18,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
     name: 'I17 a re-elected master crashes, and meets the promotion that it bypassed before it has replayed its own cluster state',
     why: 'a claim leaves no ballot on the local server, so the fenced server would rejoin without knowing its last cluster state',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       promotedAndCutOff(stage);
       const before = server.end;
@@ -49,7 +49,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
     name: 'I16 a vote comes late, from a voter that has just confirmed a cluster state which the candidate flushed after its last poll',
     why: 'a late vote would cause a new poll of that voter only',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const replays = pausesReplay(stage.server('n5'));
       stage.writeThrough('n1');
       stage.run(100);
@@ -102,7 +102,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
     name: 'I8 a claim whose commit hold has no effect establishes its cluster state through the witnesses, and claims again',
     why: 'its own newer cluster state would explain away the ballot of the promotion',
     setting: { nodes: 3, witnesses: 2, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       promotedAndCutOff(stage);
       stage.bootServerFirst('n1');
       stage.server('n1').filesAreBroken = true;
@@ -128,7 +128,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
     name: 'I15 a claim keeps an epoch whose R has not flushed the cluster state, and a witness replaces a node',
     why: 'the cluster had no witness to show that the promise was never verified',
     setting: { nodes: 3, witnesses: 1, names: 'ANY 1 (n2, n3)', neverMaster: ['n1'] },
-    play(stage) {
+    script(stage) {
       const [n1, n2] = [stage.server('n1'), stage.host('n2')];
       const witness = stage.row('n1').nodes.filter(({ kind }) => kind === 'witness');
       removeNode(stage, 'w1');

@@ -77,7 +77,7 @@ export const slowReplay: readonly Scenario[] = [
     name: 'I13 the only synchronous standby lags in replay and has followed a lost promotion, and the next candidate has less WAL',
     why: 'once it streams from that candidate it shows no more WAL than the candidate, and seems to have replayed everything',
     setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       lagsByFiles(stage, 'n3', 80_000);
       nextCandidateHasLess(stage);
       const commit = stage.writeThrough('n1');
@@ -101,7 +101,7 @@ export const slowReplay: readonly Scenario[] = [
     name: 'I13 the only synchronous standby lags in replay, and meets a new promotion of its own master without any ballot',
     why: "the old master is elected again without that standby's vote, at the address from which the standby streams",
     setting: { nodes: 4, witnesses: 1, names: 'FIRST 1 (n3)', neverMaster: ['n2', 'n3'] },
-    play(stage) {
+    script(stage) {
       const slow = stage.server('n3');
       const { recovery } = slow;
       recovery.scheduleReplay = () => undefined;
@@ -150,7 +150,7 @@ export const slowReplay: readonly Scenario[] = [
     name: 'I25 the first round of an election is abandoned, and replay stalls on a voter that is needed',
     why: 'the next round waits for that replay, and must say so',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const replays = pausesReplay(stage.server('n3'));
       stage.writeThrough('n1');
       stage.run(100);

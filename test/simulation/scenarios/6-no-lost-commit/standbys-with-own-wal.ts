@@ -32,7 +32,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
     name: 'I17 a standby was once started without standby.signal, and the master keeps running',
     why: 'it has the timeline and the promotion of the master, and can never follow it',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       startedAsMasterOnce(stage);
       stage.host('n2').startWorker();
       stage.untilDecision('n2', 'rejoined');
@@ -47,7 +47,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
     name: 'I13 a standby was once started without standby.signal, and the master dies',
     why: 'it seems to be ahead, and its WAL would overwrite acknowledged commits',
     setting: { nodes: 3, names },
-    play(stage) {
+    script(stage) {
       startedAsMasterOnce(stage);
       stage.powerOff('n1');
       stage.untilDecision('n3', 'promoted');
@@ -62,7 +62,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
     name: 'I13 a standby that was once started without standby.signal is the only node that may lead',
     why: 'nobody is ahead of it, and every member of R would stream from it',
     setting: { nodes: 3, names, neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       startedAsMasterOnce(stage);
       stage.powerOff('n1');
       stage.host('n2').startWorker();

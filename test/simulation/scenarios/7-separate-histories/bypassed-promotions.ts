@@ -31,7 +31,7 @@ export const bypassedPromotions: readonly Scenario[] = [
     name: 'I17 an unrecorded promotion is bypassed by one with the same timeline number, and becomes master after all',
     why: 'the list of promotions omits that number, so the other server with that number would seem to be of the same history',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(1000);
       stallsAsPromoted(stage);
       stage.until('n3 has the promotion', () => stage.server('n3').branch.tli === 2);
@@ -56,7 +56,7 @@ export const bypassedPromotions: readonly Scenario[] = [
     name: 'I17 an operator changes a node on a promoted server that has not yet recorded its epoch',
     why: 'the change is on a majority, and the old master would bypass that server',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(1000);
       stallsAsPromoted(stage);
       stage.until('n2 is promoted', () => stage.server('n2').writable);
@@ -80,7 +80,7 @@ export const bypassedPromotions: readonly Scenario[] = [
     name: "I17 only one of five nodes receives an operator's change on a promoted server, which is then lost for good",
     why: 'the others are a majority without that change, and the node that has it can neither lead nor be waited for',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const others = ['n1', 'n4', 'n5'];
       stage.run(1000);
       stage.cut('n1', ['n2', 'n3', 'n4', 'n5']);
@@ -113,7 +113,7 @@ export const bypassedPromotions: readonly Scenario[] = [
     name: 'I17 a node that waits for its copy still follows the promoted server, which is copied first',
     why: 'no election has held its vote since, and the copy has the same timeline number',
     setting: five,
-    play: (stage) => promotedIsCopiedFirst(stage, 1500),
+    script: (stage) => promotedIsCopiedFirst(stage, 1500),
     without: {
       rule: 'a node that waits for its copy leaves a dead-end timeline meanwhile',
       // Here the new master gets that node's vote and stops its stream too. In general it may not reach the
@@ -133,7 +133,7 @@ export const bypassedPromotions: readonly Scenario[] = [
     name: 'I17 a node that waits for its copy follows a lost promotion, and the new master holds its vote while it waits for a majority',
     why: "without that vote, the node's own worker cannot re-point it",
     setting: five,
-    play: (stage) => promotedIsCopiedFirst(stage, 1800),
+    script: (stage) => promotedIsCopiedFirst(stage, 1800),
     without: {
       rule: "a worker that holds the vote of a node on a lost timeline ends that node's stream",
       replacements: leftPointed,

@@ -24,7 +24,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I5 a master pointed a node at itself, and the statement arrives while another node is being promoted',
     why: "a message may be in transit for longer than its sender's lease",
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n3');
       stage.at('n1', 'node-following', () => {
         stage.isolate('n1');
@@ -44,10 +44,10 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I9 the row of cluster_state from an old epoch arrives at the witness after that of a new epoch',
+    name: 'I9 the cluster state of an old epoch arrives at the witness after that of a new epoch',
     why: "a candidate that takes the witness's vote trusts the cluster state there",
     setting: { nodes: 2, witnesses: 1, names: '' },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', 'w1');
       // A change of the registry is on its way to the witness, and its sender then dies.
       const row = stage.row('n1');
@@ -75,7 +75,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I7 a node is rejoined to the old master after it took part in an election',
     why: 'only its ballot tells the next election of that epoch',
     setting: { nodes: 5, names: '' },
-    play(stage) {
+    script(stage) {
       stage.host('n3').killWorker();
       const { server } = stage.host('n3');
       server.alterSystem({ fenced: true, primaryConninfo: '' });
@@ -106,10 +106,10 @@ export const lostEpochs: readonly Scenario[] = [
     },
   },
   {
-    name: 'I10 the row of cluster_state that says degraded reaches no other voter',
-    why: 'a candidate that has not seen it takes one member of the old R for enough',
+    name: 'I10 the degraded cluster state reaches no other voter',
+    why: 'a candidate that has not seen it assumes that one member of the old R is enough',
     setting: { nodes: 5, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.at('n1', 'sync-change', () => stage.cut('n1', ['n4', 'n5']));
       for (const name of ['n2', 'n3']) stage.server(name).stop(() => undefined);
@@ -122,7 +122,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I17 two nodes are promoted one after the other, and neither records its epoch',
     why: 'both have the same timeline number and the same promotion id, so the registry cannot tell their logs apart',
     setting: { nodes: 5, names: '', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1');
       const others = ['n2', 'n3', 'n4', 'n5'];
       for (const name of ['n2', 'n3']) dies(stage, name, others);
@@ -140,7 +140,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I17 the worker dies as its node is promoted, and other nodes have followed that node',
     why: 'those nodes are needed for earlier commits, and only the ballots show which election made their timeline',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(1000);
       stage.at('n2', 'promoting', () =>
@@ -161,7 +161,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I17 a node followed a promotion that was never recorded, and the promoted server is copied from another master',
     why: 'that master may have the same timeline number, and the node would stream on through the server it points at',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3', 'n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       promotedWithOneFollower(stage);
       stage.powerOff('n2');
       promotedToSameNumber(stage);
@@ -179,7 +179,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I17 a node followed a master that was overtaken, and that master is copied from its successor',
     why: 'both masters have the same timeline number, and the node knows of the new one only through other voters',
     setting: { nodes: 5, witnesses: 2, names: '', neverMaster: ['n3', 'n5'] },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'w1', 'w2'];
       stage.at('n2', 'promoted', () => stage.cut(['n2', 'n5'], others));
       stage.powerOff('n1');
@@ -203,7 +203,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I7 nodes leave an unfinished promotion right after they took part in the next election',
     why: 'the ballot is the only trace of that election',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       promotedWithoutRecord(stage, others);
       const ballot = (name: string) => ballotOf(stage.server(name).configuration.primaryConninfo);
@@ -232,7 +232,7 @@ export const lostEpochs: readonly Scenario[] = [
     name: 'I17 two of three nodes need a rejoin, and the source dies meanwhile',
     why: "a half-rewound server cannot start, and the source's cluster state is not yet established",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n1'] },
-    play(stage) {
+    script(stage) {
       stage.isolate('n1');
       stage.write('n1');
       stage.untilMaster('n2');

@@ -29,7 +29,7 @@ export const restoredMasters: readonly Scenario[] = [
     name: 'I31 the master is restored from a backup and claims to be master',
     why: 'it gets every vote and sees no newer epoch',
     setting,
-    play(stage) {
+    script(stage) {
       const commit = restoreMaster(stage);
       stage.bootServerFirst('n1');
       const next = stage.untilAnyMaster(['n1', 'n2', 'n3']);
@@ -46,7 +46,7 @@ export const restoredMasters: readonly Scenario[] = [
     name: 'I31 the master is restored from a backup and runs without its worker',
     why: 'the standbys still point at it, and PostgreSQL would stream its new WAL over theirs',
     setting,
-    play(stage) {
+    script(stage) {
       restoreMaster(stage);
       stage.host('n1').powerOn();
       stage.server('n1').start();
@@ -64,7 +64,7 @@ export const restoredMasters: readonly Scenario[] = [
     name: 'I31 the master is restored as a standby, and the only node with the last commit is away',
     why: 'the former master would stand in for that member of R',
     setting,
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n1');
       const backup = server.end;
       stage.writeThrough('n1');
@@ -90,7 +90,7 @@ export const restoredMasters: readonly Scenario[] = [
     name: "I31 sync off: a standby has WAL of its own, and the master's worker restarts",
     why: 'that standby is ahead on the same timeline, with the same cluster state',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       const host = stage.host('n3');
       const { server } = host;
       host.killWorker();

@@ -71,7 +71,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: "I17 the WAL of a hung promotion reaches the next candidate, and passes on to that candidate's followers",
     why: "the followers have that candidate's ballot, but its election created no timeline",
     setting: { nodes: 4, witnesses: 1, names: 'ANY 1 (n1, n2, n3, n4)', neverMaster: ['n4'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n2');
       stage.writeAll();
       stage.run(1000);
@@ -99,7 +99,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 nodes receive the WAL of a promotion just as the next candidate re-points them',
     why: 'their last poll came before that WAL, and the new ballot attributes it to the new election',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       stage.run(1000);
       stage.at('n2', 'promoting', () => {
@@ -132,7 +132,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 a server hangs as it is promoted, and leaves recovery after another master has re-pointed it',
     why: "it creates a timeline with that master's number, and carries that master's ballot",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       leavesRecoveryLate(stage);
     },
     without: {
@@ -145,7 +145,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 a host is lost as its server is promoted, the server is elected again, and a node follows that promotion',
     why: 'the server still announces the timeline of the earlier election, which it never created',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       endsAsItIsAsked(stage, 'n2', () => stage.powerOff('n2'));
       stage.powerOff('n1');
       stage.until('n2 is lost', () => !stage.host('n2').powered);
@@ -171,7 +171,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 a server is lost as it is promoted, comes back, and follows the next promoted node',
     why: 'the timeline that it was about to create has the same number as the one that it receives',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       endsAsItIsAsked(stage, 'n2', () => stage.server('n2').crash('kill -9'));
       stage.powerOff('n1');
       stage.untilDecision('n2', 'promoting');
@@ -183,7 +183,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 a server on an unrecorded timeline is slow to create the next one, and the next candidate has re-pointed it',
     why: "the ballot must record both timelines, because the second has the same number as the candidate's",
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', neverMaster: ['n5'] },
-    play(stage) {
+    script(stage) {
       promotedWithoutRecord(stage, ['n3', 'n4', 'n5']);
       stage.powerOff('n2');
       stage.heal('n2');
@@ -219,7 +219,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 nodes receive the WAL of a promotion just as the next candidate catches up from one of them',
     why: 'the last poll showed no promotion on that node, so its WAL would pass for that of the new election',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', neverMaster: ['n4', 'n5'] },
-    play(stage) {
+    script(stage) {
       const goOn = stallDisk(stage.server('n3'));
       stage.writeThrough('n1');
       stage.run(100);
@@ -254,7 +254,7 @@ export const timelineOrigins: readonly Scenario[] = [
     name: 'I17 a server leaves recovery late, and its timeline skips a number',
     why: 'PostgreSQL skips a number for which it has a history file, so the ballot announces another timeline',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const { around } = stage.server('n2');
       const newBranch = around.newBranch.bind(around);
       // 00000002.history is in every pg_wal, left by a failed promotion.

@@ -13,7 +13,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'B1 the node that is ahead has priority 0',
     why: 'the candidate would let that node go first, but it never stands',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.stallStream('n2');
       const commit = stage.writeThrough('n1');
       stage.expectOn(commit, ['n1', 'n3']);
@@ -36,7 +36,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'the candidate dies after a node was re-pointed to it, and no majority is left',
     why: 'the standby would keep reconnecting, and logging that, at the short retry interval of an election',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const isShort = () => stage.server('n3').configuration.shortRetry;
       stage.at('n2', 'nodes-frozen', () => {
         stage.expect('it is short', isShort());
@@ -56,7 +56,7 @@ export const blockedElections: readonly Scenario[] = [
     name: "B3 the master's server hangs while its worker renews all votes",
     why: 'no majority is ever free',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       withoutGuard(stage.host('n1'));
       stage.server('n1').freeze();
       const master = stage.untilAnyMaster(['n2', 'n3'], 40_000);
@@ -84,7 +84,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'I25 an operator restarts a master with priority 0 as a standby',
     why: 'its worker kept the votes through the stop, as for any restart, and no longer needs them',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n1'] },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n1');
       server.stop(() => {
         server.standbySignal = true;
@@ -112,7 +112,7 @@ export const blockedElections: readonly Scenario[] = [
       neverMaster: ['n3'],
       settings: { keepaliveTimeMs: 2000, leaseTtlMs: 1000 },
     },
-    play(stage) {
+    script(stage) {
       const server = stage.server('n2');
       stage.at('n2', 'promoted', () => {
         server.diskMs = 5000;
@@ -134,7 +134,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'B4 a blocked candidate is waiting when the former master comes back',
     why: 'the former master needs the votes that the candidate cannot use',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n1', 'n3');
       stage.untilBlockedOn('n2', 'n3');
       stage.run(10_000);
@@ -159,7 +159,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'B5 a standby streams from the candidate of a failed round',
     why: 'its WAL receiver gets messages, but not from the master',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'], settings: { fencingCommand: true } },
-    play(stage) {
+    script(stage) {
       stage.host('n2').hookWorks = false;
       stage.powerOff('n1');
       stage.untilDecision('n2', 'fencing-command-failed');
@@ -182,7 +182,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'B5 a standby still streams from a master that hangs',
     why: 'the connection stays open for another minute, and carries nothing',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.writeThrough('n1');
       stage.server('n1').freeze();
       killWorkerAndGuard(stage.host('n1'));
@@ -203,7 +203,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'B6 a long query blocks replay on the candidate',
     why: 'pg_promote waits for replay, and replay for the query',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       runLongQuery(stage.server('n2'), 600_000);
       stage.writeThrough('n1');
       stage.run(100);
@@ -220,7 +220,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'B10 every server is full when the votes are needed',
     why: 'the servers refuse new sessions just then',
     setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
-    play(stage) {
+    script(stage) {
       for (const { name, server } of stage.cluster.hosts) {
         const accept = server.accept.bind(server);
         server.accept = (connection, kind, database, answer) =>
@@ -246,7 +246,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'a node is to be removed while the remaining voters have no majority',
     why: 'a node that is removed first gets its own standby names back, but every other standby gets the commit hold',
     setting: { nodes: 3, names: 'ANY 1 (n1, n3)', settings: { quorum: 'strict' } },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n3');
       stage.run(12_000);
       const n2 = stage.server('n2');
@@ -275,7 +275,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'I25 a promoted server has no majority, and the nodes with its timeline have stood for later epochs',
     why: 'they wait for its WAL and it waits for them to be copied, unless their ballots show that they follow its promotion',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       const others = ['n3', 'n4', 'n5'];
       promotedWithoutRecord(stage, others);
       // While one of them holds the votes, n2 sees the WAL positions of all of them.
@@ -297,7 +297,7 @@ export const blockedElections: readonly Scenario[] = [
     name: 'I25 a node follows an unrecorded promotion, and the old master stays master',
     why: "the node has the master's cluster state, so only its timeline shows that it cannot follow",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n2'] },
-    play(stage) {
+    script(stage) {
       stage.at('n3', 'promoting', () => {
         stage.cluster.world.after(2, () => killWorkerAndGuard(stage.host('n3')));
       });

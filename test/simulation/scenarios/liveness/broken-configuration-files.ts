@@ -32,7 +32,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I25 sync is switched on in a file with a misspelt parameter, and a standby is restarted later',
     why: 'standby names that never take effect would cost the master its local vote again and again',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n1');
       stage.server('n1').alterSystem({ userNames: 'ANY 1 (n1, n2, n3)' });
@@ -51,7 +51,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I25 sync is switched on while the files of both standbys have an error',
     why: 'the commit hold cannot take effect there, and the master would lose their votes over that',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n2', 'n3');
       stage.configureStandbyNames('ANY 1 (n1, n2, n3)');
@@ -74,7 +74,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: "I25 the master's files have an error, and both standbys restart one after the other",
     why: 'an ineffective commit hold would keep the only session busy until the claim fails, and the server could not start again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n1');
       stage.run(10_000);
@@ -95,7 +95,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I25 the files of the best standby have an error when the master is lost',
     why: 'its commit hold would never end after the promotion, or no node would be promoted at all',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n2');
       stage.run(30_000);
@@ -113,7 +113,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I28 an operator requests a switchover to a node whose files have an error',
     why: "the target's commit hold would never end after the promotion, or no node would be promoted at all",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n2');
       stage.run(10_000);
@@ -132,7 +132,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I10 a file that sets no standby names has an error during a worker restart, and is then fixed',
     why: 'its empty setting would pass for a new desired configuration, and switch sync off',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', onlyOnMaster: true },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       for (const name of ['n2', 'n3']) stage.server(name).filesSayEmpty = true;
       stage.powerOff('n1');
@@ -158,7 +158,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I25 the master is lost after sync was switched off, and a standby with a broken file still has the commit hold',
     why: 'that standby would be promoted, and acknowledge nothing',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n2');
       stage.run(10_000);
@@ -182,7 +182,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I28 the files of all servers have an error, and an operator requests a switchover',
     why: 'the master would stop, and not start again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n1', 'n2', 'n3');
       stage.run(10_000);
@@ -201,7 +201,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: "I10 the master's files have an error, its only standby is away for a while, and the master is lost later",
     why: 'the cluster state would say degraded while commits still wait, so the standby could not lead although it has them all',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       const fix = breakFilesOf(stage, 'n1');
       stage.run(5000);
@@ -223,7 +223,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     name: 'I16 a degraded master with a broken file gets a new worker, and is cut off as its claim writes the cluster state',
     why: 'it would wait for its votes under a commit hold that is not in force, and keep acknowledging',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.server('n2').stop(() => undefined);
       stage.untilDecision('n1', 'went-async');
       stage.run(5000);

@@ -65,7 +65,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     name: "I25 sync off: a promotion completes after the old master's next cluster state, and the old master goes on and is lost",
     why: 'the node would go first as an interrupted promotion of this epoch, although it lacks WAL that all others have',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', ...nobodyElse },
-    play(stage) {
+    script(stage) {
       promotedTooLate(stage, () => {
         stage.configureStandbyNames('');
         stage.until('sync is off', () => stage.row('n1').syncWished === 0);
@@ -92,7 +92,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     name: "I25 a promotion completes after the old master's next cluster state, the node writes more WAL, and the old master is lost",
     why: 'its WAL passes for a later timeline that the others must follow, but they have more of the previous one',
     setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', ...nobodyElse },
-    play(stage) {
+    script(stage) {
       promotedTooLate(stage);
       writesOn(stage, ['n1', 'n2', 'n2', 'n2'], 2000);
       stage.powerOff('n1');
@@ -113,7 +113,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     name: 'I21 a server that was asked to promote leaves recovery while its next worker stands for election',
     why: 'sync off: that worker waits for the lease of a rival with the votes in hand',
     setting: { nodes: 5, names: '', ...nobodyElse, settings: { startupGraceMs: 0 } },
-    play(stage) {
+    script(stage) {
       const { world } = stage.cluster;
       const goOn = waitsToPromote(stage.server('n2').recovery);
       stage.run(1000);
@@ -144,7 +144,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     name: 'I17 a ballot records the same timeline number twice',
     why: 'the followed candidate created that timeline and this server promised it too, so its origin is unknown',
     setting: { nodes: 5, names: 'ANY 3 (n1, n2, n3, n4, n5)', ...nobodyElse },
-    play(stage) {
+    script(stage) {
       const { world } = stage.cluster;
       const others = ['n3', 'n4', 'n5'];
       stage.run(1000);
@@ -181,7 +181,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     name: 'I25 a host is lost as its server is asked to promote, and its worker starts later than its server',
     why: 'the worker would stop a server that will no longer be promoted, and the master needs its vote',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       askedAndBooted(stage);
       stage.forgetDecisions();
       stage.powerOff('n3');
@@ -200,7 +200,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     name: 'I25 a node that was asked to promote is put into maintenance, and its worker comes back',
     why: 'the worker would stop a server that nobody starts again',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.run(1000);
       waitsToPromote(stage.server('n2').recovery);
       stage.at('n2', 'promoting', () =>

@@ -22,7 +22,7 @@ export const fenceReports: readonly Scenario[] = [
     name: 'B10 a crashed master restarts as a standby, and its disk is too full for a session',
     why: 'it answers and streams, so it looks like a master that is busy',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', settings: { fastFailover: false } },
-    play(stage) {
+    script(stage) {
       const makeRoom = crashOnFullDisk(stage);
       stage.untilDecision('n1', 'server-refuses');
       stage.untilAnyMaster(['n2', 'n3'], 20_000);
@@ -43,7 +43,7 @@ export const fenceReports: readonly Scenario[] = [
       neverMaster: ['n2'],
       settings: { fastFailover: false },
     },
-    play(stage) {
+    script(stage) {
       const makeRoom = crashOnFullDisk(stage);
       const isShown = () =>
         [...stage.server('n3').sessions].some(({ owner, fenced }) => owner === 'n1' && fenced);

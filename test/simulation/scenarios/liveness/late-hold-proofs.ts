@@ -12,7 +12,7 @@ export const lateHoldProofs: readonly Scenario[] = [
     name: 'I25 a paused master takes nearly T to restart while a standby is down',
     why: 'the worker would ask for the proof of the commit hold only after the guard has acted',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       paused(stage);
       stage.powerOff('n3');
       stage.run(20_000);
@@ -33,7 +33,7 @@ export const lateHoldProofs: readonly Scenario[] = [
     name: 'I25 a paused master that is cut off restarts, and its worker restarts right after',
     why: 'the guard counts from the stop of the server, but the next worker counts from the start of its claim',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       stage.server('n1').stop(() => undefined);
       stage.run(2000);
@@ -55,7 +55,7 @@ export const lateHoldProofs: readonly Scenario[] = [
     name: 'I25 the worker of a paused master that is cut off restarts twice',
     why: "the previous worker's commit hold passes for the user's setting, so it is neither rewritten nor proven",
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       pausedAndAlone(stage);
       for (let i = 0; i < 2; i++) {
         stage.host('n1').stopWorker();

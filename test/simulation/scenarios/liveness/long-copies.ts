@@ -21,7 +21,7 @@ export const longCopies: readonly Scenario[] = [
     name: 'I26 a standby comes back from a long copy',
     why: 'it would report that the master was silent all that time',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       isCopiedFor(stage, 40_000);
       stage.forgetDecisions();
       stage.untilDecision('n2', 'rejoined');
@@ -38,7 +38,7 @@ export const longCopies: readonly Scenario[] = [
     name: 'I25 one of three nodes reads of its removal during a copy, and the master is lost before any standby has that removal',
     why: 'the third node needs its vote',
     setting: { nodes: 3, names: '', settings: { quorum: 'strict' } },
-    play(stage) {
+    script(stage) {
       isCopiedFor(stage, 40_000);
       removedUnseen(stage);
       stage.heal('n1', 'n2');
@@ -57,7 +57,7 @@ export const longCopies: readonly Scenario[] = [
     name: 'I22 a node is removed and added again while its server is being copied',
     why: 'its worker would start that server, and begin a second copy beside the first',
     setting: { nodes: 4, names: 'ANY 1 (*)' },
-    play(stage) {
+    script(stage) {
       const { nodes } = stage.row('n1');
       isCopiedFor(stage, 120_000);
       stage.until('n2 is stopped', () => stage.server('n2').life === 'down');

@@ -17,7 +17,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 a standby is away until the WAL that it needs has been removed',
     why: 'no server can send that WAL, so the standby would ask for it for ever',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n3');
       stage.writeThrough('n1');
       stage.run(1000);
@@ -36,7 +36,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 a standby needs removed WAL, and still has the ballot of a failed election of its master',
     why: 'it would wait for the outcome of that election, and it already points at the right server',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n3');
       stage.powerOff('n3');
       stage.writeThrough('n1');
@@ -58,7 +58,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 the master fails while a standby that needs removed WAL waits for its copy',
     why: "the next master needs that standby's vote, and the standby can follow nobody until it is copied",
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n3');
       stage.writeThrough('n1');
       stage.untilDecision('n1', 'sync-changed');
@@ -76,7 +76,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 the only remaining standby needs a copy, and the master needs its vote',
     why: 'the degraded cluster state reaches no majority, and a server that is being copied has no vote',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n3');
       stage.writeThrough('n1');
       stage.untilDecision('n1', 'sync-changed');
@@ -97,7 +97,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 the master of two voters restarts, and its standby needs WAL that was removed since',
     why: 'the master must establish its cluster state again before any change, and commits wait for that standby meanwhile',
     setting: { nodes: 2, names: 'ANY 1 (n1, n2)', settings: { quorum: 'strict' } },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n1');
       stage.resetStream('n2');
       server.crash('a backend');
@@ -119,7 +119,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I17 a standby replays with a delay, and the master has removed that WAL long ago',
     why: 'the standby has all that WAL, and a copy would destroy data that an operator may have delayed replay to recover',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       const { server } = stage.host('n3');
       for (let i = 0; i < 20; i++) stage.writeThrough('n1');
       server.stop(() => undefined);
@@ -149,7 +149,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I26 one standby takes long to replay its WAL while the other one restarts',
     why: 'both standbys vote, so the master has a majority all the time',
     setting: { nodes: 3, names: '', neverMaster: ['n3'] },
-    play(stage) {
+    script(stage) {
       for (let i = 0; i < 20; i++) stage.writeThrough('n1');
       const [busy, other] = ['n3', 'n2'].map((name) => stage.host(name).server) as [Server, Server];
       for (const server of [busy, other]) {
@@ -177,7 +177,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 an unfinished promotion cannot lead, and the former master has WAL beyond its fork',
     why: 'the promoted node waits for a standby that needs WAL it has removed, and the former master waits for WAL that nobody can send',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       stage.cut('n1', ['n2', 'n3']);
       for (let i = 0; i < 20; i++) stage.write('n1');
       stage.powerOff('n1');
@@ -208,7 +208,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 a candidate is behind two nodes, and one of them forked off before the end of the other',
     why: "with the former master's extra WAL the candidate could no longer follow the unfinished promotion, and R needs both",
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       promoteWithoutRecord(stage);
       killWorkerAndGuard(stage.host('n1'));
       stage.host('n2').startWorker();
@@ -219,7 +219,7 @@ export const missingWal: readonly Scenario[] = [
     name: 'I25 the former master stands first, and an unfinished promotion forked off before the end of its WAL',
     why: 'a node that followed the former master even briefly could no longer follow that promotion',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3)' },
-    play(stage) {
+    script(stage) {
       promoteWithoutRecord(stage);
       stage.host('n2').startWorker();
       stage.run(60_000);

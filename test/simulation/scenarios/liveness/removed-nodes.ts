@@ -16,7 +16,7 @@ export const removedNodes: readonly Scenario[] = [
     name: 'I25 a lost master is removed, comes back, and is added again',
     why: 'its WAL has diverged, so it never receives the cluster state that registers it',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
-    play(stage) {
+    script(stage) {
       stage.isolate('n1');
       stage.run(10);
       stage.powerOff('n1');
@@ -37,7 +37,7 @@ export const removedNodes: readonly Scenario[] = [
     name: 'I25 a removed node is added again, is cut off before it receives that change, and finds the WAL removed when it is back',
     why: 'it still points at the master, and its own cluster state does not name it',
     setting: { nodes: 4, names: '' },
-    play(stage) {
+    script(stage) {
       removeNode(stage, 'n4');
       stage.until('three voters', () => stage.row('n1').voters.length === 3);
       stage.run(20_000);
@@ -56,7 +56,7 @@ export const removedNodes: readonly Scenario[] = [
     name: 'I25 a lost master whose server does not start is removed, repaired and added again',
     why: 'nothing else starts that server, and its worker has not seen it answer',
     setting: { nodes: 4, names: 'ANY 1 (n1, n2, n3, n4)' },
-    play(stage) {
+    script(stage) {
       crashesForGood(stage, 'n1');
       const master = stage.untilAnyMaster(['n2', 'n3', 'n4']);
       stage.run(20_000);
@@ -77,7 +77,7 @@ export const removedNodes: readonly Scenario[] = [
     name: 'I25 the only synchronous standby is gone and removed, and the master is then lost',
     why: "the next master's files spell that configuration differently from the registry, so its commits would wait for the removed node",
     setting: { nodes: 4, names: 'n4' },
-    play(stage) {
+    script(stage) {
       stage.powerOff('n4');
       stage.run(30_000);
       removeNode(stage, 'n4');

@@ -19,7 +19,7 @@ export const stoppedServers: readonly Scenario[] = [
     name: 'I20 sync off: a master without a guard is cut off, and an operator restarts its server during its lease',
     why: 'another node is elected T after the cut, but the worker would fence the server only T after the stop',
     setting: { nodes: 3, names: '' },
-    play(stage) {
+    script(stage) {
       stage.writeAll();
       withoutGuard(stage.host('n1'));
       stage.isolate('n1');
@@ -45,7 +45,7 @@ export const stoppedServers: readonly Scenario[] = [
     name: 'I25 a standby in maintenance is stopped, and a moment later the master is lost',
     why: 'the other nodes would wait for it until the maintenance is over',
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       maintain(stage, 'n2');
       stage.run(20_000);
@@ -68,7 +68,7 @@ export const stoppedServers: readonly Scenario[] = [
     name: 'I25 the only synchronous standby runs in maintenance, and the master is lost just as its stream is reset',
     why: 'commits would go on without it at once, and every node would wait for the master',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.run(5000);
       maintain(stage, 'n2');
       stage.run(20_000);
@@ -91,7 +91,7 @@ export const stoppedServers: readonly Scenario[] = [
     name: 'I28 the new master of two nodes is lost some seconds after a switchover',
     why: 'until the old master streams, the new one commits alone and no other node has those commits',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
-    play(stage) {
+    script(stage) {
       stage.server('n1').readsWalMs = 0;
       stage.run(5000);
       askSwitchover(stage, 'n2');
