@@ -70,7 +70,7 @@ export const reasons = {
   'lease-lapsed': 'the lease expired: {held} of {voters} votes valid, {needed} needed; {what}',
   'claim-failed': 'this server accepts writes without holding the lease: {why}; fencing it',
   'master-behind':
-    '{peer} has WAL that this master lacks ({theirs} > {ours}): the data directory was restored or lost writes; fencing this server, which needs a fresh copy',
+    '{peer} has WAL that this master lacks ({theirs} > {ours}): the data directory was restored or lost writes; fencing this server, which needs a fresh copy; commits that it acknowledged since its restart are lost',
   'master-behind-seen':
     '{master} has less WAL than this standby ({theirs} < {ours}): it was restored or lost writes; not streaming from it',
   'newer-master': '{master} is master of epoch {epoch}',
