@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { readArguments } from '#arguments';
+import { readArguments, wrongUsage } from '#arguments';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { TestCluster } from '../../src/testbed/cluster.js';
 import { type Failover, type Fault, failOver } from '../../src/testbed/failover.js';
@@ -12,33 +12,33 @@ import { auditWrites, createWritesTable, Writer } from '../../src/testbed/writer
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
 import { killGuards } from '../support/guards.js';
+import type { Figure } from './figure.js';
+import { measureRoleChecks } from './role-checks.js';
 
 const usage = `npm run bench [-- options]
+  --only CASES      only these, with commas: crash, freeze, switchover, idle, http
   --runs N          failovers of each kind (default 20)
   --freezes N       with a frozen host (default 5)
   --switchovers N   (default 20)
   --idle SECONDS    how long the cost of an idle cluster is measured (default 60)
+  --http SECONDS    how long role checks are sent (default 20)
   --bin DIR         PostgreSQL's programs in DIR
   --json FILE       writes the figures there too`;
 
 const { values } = readArguments({
   usage,
-  numbers: ['runs', 'freezes', 'switchovers', 'idle'],
+  numbers: ['runs', 'freezes', 'switchovers', 'idle', 'http'],
   options: {
     runs: { type: 'string', default: '20' },
     freezes: { type: 'string', default: '5' },
     switchovers: { type: 'string', default: '20' },
     idle: { type: 'string', default: '60' },
+    http: { type: 'string', default: '20' },
+    only: { type: 'string' },
     bin: { type: 'string' },
     json: { type: 'string' },
   },
 });
-
-interface Figure {
-  readonly name: string;
-  readonly unit: string;
-  readonly values: readonly number[];
-}
 
 function quantiles(figure: Figure) {
   const sorted = [...figure.values].sort((a, b) => a - b);
@@ -198,19 +198,39 @@ async function heartbeatCost(figures: Figure[]): Promise<void> {
   });
 }
 
+async function roleChecks(seconds: number, figures: Figure[]): Promise<void> {
+  if (seconds === 0) return;
+  await withCluster('1s', async (cluster, writer) => {
+    writer.start();
+    figures.push(...(await measureRoleChecks(cluster, seconds)));
+  });
+}
+
 const figures: Figure[] = [];
-await repeatFaults('kill', Number(values.runs), figures);
-await repeatFaults('freeze', Number(values.freezes), figures);
-await repeatSwitchovers(Number(values.switchovers), figures);
-if (values.idle !== '0') await idle(Number(values.idle), figures);
-if (values.idle !== '0') await heartbeatCost(figures);
+/** By the name that --only takes. */
+const cases: Readonly<Record<string, () => Promise<void>>> = {
+  crash: () => repeatFaults('kill', Number(values.runs), figures),
+  freeze: () => repeatFaults('freeze', Number(values.freezes), figures),
+  switchover: () => repeatSwitchovers(Number(values.switchovers), figures),
+  idle: async () => {
+    if (values.idle === '0') return;
+    await idle(Number(values.idle), figures);
+    await heartbeatCost(figures);
+  },
+  http: () => roleChecks(Number(values.http), figures),
+};
+const chosen = values.only?.split(',') ?? Object.keys(cases);
+for (const name of chosen)
+  if (!Object.hasOwn(cases, name))
+    wrongUsage(`--only: there is no case "${name}". The cases are ${Object.keys(cases).join(', ')}`, usage);
+for (const name of chosen) await cases[name]?.();
 
 const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB, PostgreSQL ${installation.version}, Node.js ${process.version}`;
 console.log(`\n${machine}; three servers, workers and the client on this one machine\n`);
 console.log('| figure | unit | min | median | max | runs |\n|---|---|---|---|---|---|');
 for (const figure of figures) {
   const { min, median, max, runs } = quantiles(figure);
-  const text = (value: number) => (figure.unit === 's' ? value.toFixed(2) : value.toFixed(0));
+  const text = (value: number) => value.toFixed(figure.digits ?? (figure.unit === 's' ? 2 : 0));
   console.log(
     `| ${figure.name} | ${figure.unit} | ${text(min)} | ${text(median)} | ${text(max)} | ${runs} |`,
   );
