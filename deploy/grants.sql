@@ -66,6 +66,11 @@ begin
        pgkeeper.requests, pgkeeper.node_plan to %1$s',
     'grant select, update on pgkeeper.cluster_state, pgkeeper.cluster_plan to %1$s',
     'grant select on pgkeeper.status, pgkeeper.repl_status to %1$s',
+    -- these objects exist since version 0.3.0
+    case when to_regclass('pgkeeper.lag_samples') is not null
+      then 'grant select, insert, update, delete on pgkeeper.lag_samples to %1$s' end,
+    case when to_regclass('pgkeeper.history') is not null
+      then 'grant select on pgkeeper.history, pgkeeper.lag_history to %1$s' end,
     'grant usage, select, update on all sequences in schema pgkeeper to %1$s',
     'grant execute on all functions in schema pgkeeper to %1$s',
 

@@ -149,6 +149,37 @@ export interface ReplStatusView {
   readonly time_lag: ColumnType<Interval | null, never, never>;
 }
 
+export interface LagSamplesTable {
+  readonly id: Generated<string>;
+  readonly at: ColumnType<Date, Date | string, Date | string>;
+  readonly master: string;
+  readonly name: string;
+  readonly state: string;
+  readonly replication_lag: string | null;
+  readonly apply_lag: string | null;
+  readonly time_lag: Interval | null;
+}
+
+/** The view; never written. */
+export interface LagHistoryView extends ReplStatusView {
+  readonly at: ColumnType<Date, never, never>;
+  readonly master: ColumnType<string, never, never>;
+}
+
+/** The view; never written. */
+export interface HistoryView {
+  readonly at: ColumnType<Date, never, never>;
+  readonly epoch: ColumnType<string, never, never>;
+  readonly old_master: ColumnType<string | null, never, never>;
+  readonly new_master: ColumnType<string, never, never>;
+  readonly reason: ColumnType<string | null, never, never>;
+  readonly downtime: ColumnType<Interval | null, never, never>;
+  readonly timeline: ColumnType<number | null, never, never>;
+  readonly lsn: ColumnType<string | null, never, never>;
+  readonly first_event: ColumnType<string, never, never>;
+  readonly last_event: ColumnType<string, never, never>;
+}
+
 export interface Database {
   readonly node_info: NodeInfoTable;
   readonly witness_info: WitnessInfoTable;
@@ -160,4 +191,7 @@ export interface Database {
   readonly cluster_plan: ClusterPlanTable;
   readonly status: StatusView;
   readonly repl_status: ReplStatusView;
+  readonly lag_samples: LagSamplesTable;
+  readonly lag_history: LagHistoryView;
+  readonly history: HistoryView;
 }

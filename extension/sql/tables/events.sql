@@ -11,6 +11,13 @@ create table pgkeeper.events (
   constraint events_pkey primary key (id)
 );
 
+-- Only the events that explain a change of master.
+create index events_history on pgkeeper.events (code, node, epoch, id)
+  where code in ('master-ready', 'lease-kept', 'promoting', 'election-started', 'handover-received',
+    'operator-failover', 'master-crashed', 'master-suspected', 'master-seen-by-peer', 'former-master', 'node-lost',
+    'node-back', 'worker-started', 'server-crashed', 'server-stopped', 'server-frozen', 'switchover-started',
+    'handing-over', 'handover-stopped', 'handed-over');
+
 comment on table pgkeeper.events is 'History of the cluster: one row per decision.';
 comment on column pgkeeper.events.id is 'Insertion order.';
 comment on column pgkeeper.events.at is 'Time of the event, by the clock of the node that reported it.';
@@ -19,4 +26,5 @@ comment on column pgkeeper.events.node is 'Name of the node it happened to.';
 comment on column pgkeeper.events.code is 'Reason code, the same as in the log.';
 comment on column pgkeeper.events.sentence is 'Description of the event.';
 comment on column pgkeeper.events.details is 'The values behind the description.';
+comment on index pgkeeper.events_history is 'Serves the view pgkeeper.history.';
 comment on sequence pgkeeper.events_id_seq is 'Generates events.id.';

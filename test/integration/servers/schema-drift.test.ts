@@ -127,6 +127,37 @@ const described: Described = {
     apply_lag: ['bigint', 'NULL', 'never given'],
     time_lag: ['interval', 'NULL', 'never given'],
   },
+  lag_samples: {
+    id: ['bigint', 'NOT NULL', 'may be left out'],
+    at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
+    master: ['text', 'NOT NULL', 'must be given'],
+    name: ['text', 'NOT NULL', 'must be given'],
+    state: ['text', 'NOT NULL', 'must be given'],
+    replication_lag: ['bigint', 'NULL', 'may be left out'],
+    apply_lag: ['bigint', 'NULL', 'may be left out'],
+    time_lag: ['interval', 'NULL', 'may be left out'],
+  },
+  lag_history: {
+    at: ['timestamp with time zone', 'NOT NULL', 'never given'],
+    master: ['text', 'NOT NULL', 'never given'],
+    name: ['text', 'NOT NULL', 'never given'],
+    state: ['text', 'NOT NULL', 'never given'],
+    replication_lag: ['bigint', 'NULL', 'never given'],
+    apply_lag: ['bigint', 'NULL', 'never given'],
+    time_lag: ['interval', 'NULL', 'never given'],
+  },
+  history: {
+    at: ['timestamp with time zone', 'NOT NULL', 'never given'],
+    epoch: ['bigint', 'NOT NULL', 'never given'],
+    old_master: ['text', 'NULL', 'never given'],
+    new_master: ['text', 'NOT NULL', 'never given'],
+    reason: ['text', 'NULL', 'never given'],
+    downtime: ['interval', 'NULL', 'never given'],
+    timeline: ['integer', 'NULL', 'never given'],
+    lsn: ['pg_lsn', 'NULL', 'never given'],
+    first_event: ['bigint', 'NOT NULL', 'never given'],
+    last_event: ['bigint', 'NOT NULL', 'never given'],
+  },
 };
 const tables = Object.keys(described) as readonly (keyof Database)[];
 

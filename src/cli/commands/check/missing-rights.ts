@@ -17,10 +17,13 @@ const tableRights = pairs({
   node_state: everyRow,
   requests: everyRow,
   node_plan: everyRow,
+  lag_samples: everyRow,
   cluster_state: 'SELECT, UPDATE',
   cluster_plan: 'SELECT, UPDATE',
   status: 'SELECT',
   repl_status: 'SELECT',
+  history: 'SELECT',
+  lag_history: 'SELECT',
 });
 
 const parameterRights = pairs({

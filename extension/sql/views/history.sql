@@ -1,0 +1,102 @@
+-- One row for each change of master, derived from pgkeeper.events. Unknown values are NULL.
+--
+-- A change is a master-ready event of a node that was not master before. The other columns come from the
+-- events that the same node reported since the previous epoch began. So `downtime` is measured on one clock,
+-- and ids give the order. Only `reason` also uses an event of the old master, and ignores its time.
+--
+-- Every subquery on events must be served by the index events_history, which lists its codes.
+
+create view pgkeeper.history as
+  select ready.at,
+         ready.epoch,
+         old.name as old_master,
+         ready.node as new_master,
+         case when start.code = 'handover-received' then 'switchover'
+              when start.code = 'operator-failover' then 'operator-failover'
+              when start.code is null then null
+              when fault.code = 'server-stopped' then 'shutdown'
+              when fault.code = 'server-frozen' then 'hung-server'
+              when fault.code = 'server-crashed' or suspicion.code = 'master-crashed'
+                or suspicion.details ->> 'failure' = 'refused' then 'crash'
+              when suspicion.code is not null then 'silent-master' end as reason,
+         -- A negative value means that the clock was set back.
+         case when outage.began <= ready.at then ready.at - outage.began end as downtime,
+         (select (p.value ->> 'timeline')::integer
+          from pgkeeper.cluster_state c, pg_catalog.jsonb_array_elements(c.promotions) p
+          where p.value -> 'epoch' = promotion.details -> 'epoch'
+          limit 1) as timeline,
+         case when promotion.details ->> 'lsn' ~ '^[0-9A-F]{1,8}/[0-9A-F]{1,8}$'
+              then (promotion.details ->> 'lsn')::pg_lsn end as lsn,
+         least(case when outage.began is not null then lost.id end, suspicion.id, start.id, promotion.id, ready.id)
+           as first_event,
+         ready.id as last_event
+  from (
+    -- The master of each epoch, with the epoch before it.
+    select m.id, m.at, m.epoch, m.node, m.code,
+           pg_catalog.lead(m.node) over newest_first as previous_node,
+           coalesce(pg_catalog.lead(m.epoch) over newest_first, 0) as previous_epoch
+    from (select distinct on (e.epoch) e.id, e.at, e.epoch, e.node, e.code
+          from pgkeeper.events e
+          where e.code in ('master-ready', 'lease-kept')
+          order by e.epoch desc, e.code = 'lease-kept', e.id) m
+    window newest_first as (order by m.epoch desc)) ready
+  -- The event that started the last election.
+  left join lateral (
+    select e.id, e.epoch, e.code from pgkeeper.events e
+    where e.code in ('election-started', 'handover-received', 'operator-failover') and e.node = ready.node
+      and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+    order by e.epoch desc, e.id desc limit 1) start on true
+  -- The new master's own events come first, because the events of the previous epoch may be missing.
+  cross join lateral (
+    select coalesce((
+      select case when e.code = 'former-master' then e.node else e.details ->> 'master' end from pgkeeper.events e
+      where e.code in ('election-started', 'handover-received', 'master-crashed', 'master-suspected', 'former-master')
+        and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+      order by e.epoch desc, e.id desc limit 1), ready.previous_node) as name
+    offset 0) old
+  left join lateral (
+    select e.id, e.details from pgkeeper.events e
+    where e.code = 'promoting' and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+    order by e.epoch desc, e.id desc limit 1) promotion on true
+  -- When the new master lost its session on the old master. An event of an earlier worker process does not
+  -- count: that process may have ended with later events that it could not store.
+  left join lateral (
+    select e.id, e.at, e.details from pgkeeper.events e
+    where e.code = 'node-lost' and e.node = ready.node and e.epoch = start.epoch and e.id < start.id
+      and e.details ->> 'voter' = old.name
+      and e.id > coalesce((select pg_catalog.max(w.id) from pgkeeper.events w
+                           where w.code = 'worker-started' and w.node = ready.node and w.id < start.id), 0)
+    order by e.id desc limit 1) lost on true
+  -- The first suspicion after that, or else the last one before the election.
+  left join lateral (
+    select e.id, e.at, e.code, e.details from pgkeeper.events e
+    where e.code in ('master-crashed', 'master-suspected') and e.node = ready.node and e.epoch = start.epoch
+      and e.id < start.id and e.id > coalesce(lost.id, 0) and start.code <> 'handover-received'
+    order by case when lost.id is null then -e.id else e.id end limit 1) suspicion on true
+  -- What the old master's worker last reported about its server. lease-kept means that the server recovered.
+  left join lateral (
+    select e.code from pgkeeper.events e
+    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'lease-kept') and e.node = old.name
+      and e.epoch = start.epoch
+    order by e.id desc limit 1) fault on true
+  -- The outage began when the session was cut, or with the last answer of a silent master. It had not begun
+  -- while another node still reached the master. If the master answered again, the start is unknown.
+  left join lateral (
+    select greatest(
+      case when lost.details ->> 'failure' = 'timeout' and suspicion.details ->> 'silentMs' ~ '^[0-9]{1,12}$'
+           then least(lost.at, suspicion.at - (suspicion.details ->> 'silentMs')::bigint * interval '1 millisecond')
+           else lost.at end,
+      (select e.at from pgkeeper.events e
+       where e.code = 'master-seen-by-peer' and e.node = ready.node and e.epoch = start.epoch
+         and e.id > lost.id and e.id < start.id
+       order by e.id desc limit 1)) as began
+    where lost.id is not null and not exists (
+      select from pgkeeper.events e
+      where e.code = 'node-back' and e.node = ready.node and e.epoch = start.epoch
+        and e.id > lost.id and e.id < coalesce(suspicion.id, start.id) and e.details ->> 'voter' = old.name)
+    offset 0) outage on true
+  where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
+  order by ready.epoch;
+
+comment on view pgkeeper.history is
+  'One row for each change of master: when, from, to, why, and how long there was no master.';

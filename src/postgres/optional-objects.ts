@@ -1,0 +1,39 @@
+/** Queries on objects that an older registry lacks, or that the role has not been granted yet. */
+import type pg from 'pg';
+import { queryWithDeadline } from './connect.js';
+
+export interface Unavailable {
+  readonly kind: 'unavailable';
+  readonly cause: 'missing-object' | 'missing-privilege';
+  /** A sentence for the operator, with the fix. */
+  readonly message: string;
+}
+
+/** Returns null if the error has another cause. `object` is the name that the operator knows. */
+export function unavailableBy(error: unknown, object: string): Unavailable | null {
+  const code = (error as { readonly code?: unknown } | null)?.code;
+  if (code === '42P01' || code === '3F000')
+    return {
+      kind: 'unavailable',
+      cause: 'missing-object',
+      message: `${object} does not exist in this database; on the master, run pgkeeper migrate, or ALTER EXTENSION pg_keeper UPDATE`,
+    };
+  if (code !== '42501') return null;
+  return {
+    kind: 'unavailable',
+    cause: 'missing-privilege',
+    message: `this role lacks a privilege for ${object}; for the workers' role, run deploy/grants.sql on the master`,
+  };
+}
+
+/** Returns a query function whose calls share one deadline. When it passes, the client is closed. */
+export function queriesWithin(client: pg.Client, deadlineMs: number) {
+  const endsAt = performance.now() + deadlineMs;
+  return async <Row>(sql: string, values: readonly unknown[]): Promise<Row[]> =>
+    (await queryWithDeadline(client, sql, values, Math.max(1, endsAt - performance.now()))).rows as Row[];
+}
+
+/** SQL for a timestamptz as ISO 8601 text in UTC. It does not depend on DateStyle or TimeZone. */
+export function isoTimeSql(expression: string): string {
+  return `to_char((${expression}) at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`;
+}
