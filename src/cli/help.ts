@@ -58,7 +58,6 @@ const pointers: ReadonlyMap<string, string> = new Map([
   ['show', useStatus],
   ['topology', useStatus],
   ['cluster', `${useStatus}\nTo see what happened, use "pgkeeper events".`],
-  ['history', 'To see failovers and other events, use "pgkeeper events".'],
   [
     'promote',
     'To replace a running master, use "pgkeeper switchover NODE".\n' +

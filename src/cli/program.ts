@@ -28,6 +28,7 @@ function addCommands(program: Command, finish: Finish): void {
   addStatus(program, finish);
   addCheck(program, finish);
   addExplain(program, finish);
+  addHistory(program, finish);
   addEvents(program, finish);
 
   program.commandsGroup('Planned work:');
@@ -238,6 +239,21 @@ function addExplain(program: Command, finish: Finish): void {
     .action(async (options) => {
       const { runExplain } = await import('./commands/explain.js');
       finish(await runExplain(options));
+    });
+}
+
+function addHistory(program: Command, finish: Finish): void {
+  const command = program
+    .command('history')
+    .summary('Show each change of master')
+    .description('Show each change of master: when, from, to, why, and how long there was no master.');
+  addConnectionOptions(command)
+    .option('-n, --limit <number>', 'show this many of the newest changes', '50')
+    .option('-v, --verbose', 'also show the steps of each change')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runHistory } = await import('./commands/history.js');
+      finish(await runHistory(options));
     });
 }
 

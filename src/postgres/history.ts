@@ -114,8 +114,6 @@ export async function readHistory(client: pg.Client, options: HistoryOptions): P
     }));
     return { kind: 'history', changes, hasOlder: found.length > limit };
   } catch (error) {
-    const unavailable = unavailableBy(error, 'pgkeeper.history');
-    if (unavailable === null) throw error;
-    return unavailable;
+    return unavailableBy(error, 'pgkeeper.history');
   }
 }

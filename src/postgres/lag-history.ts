@@ -1,6 +1,12 @@
 /** Records the standbys' lag on the master, and reads it on any node as series for a chart. */
 import type pg from 'pg';
-import { isoTimeSql, queriesWithin, type Unavailable, unavailableBy } from './optional-objects.js';
+import {
+  isoTimeSql,
+  queriesWithin,
+  type Unavailable,
+  unavailable,
+  unavailableBy,
+} from './optional-objects.js';
 
 /** The largest values among the samples of one step. They are null while the standby is disconnected. */
 export interface LagPoint {
@@ -64,9 +70,7 @@ export async function readLagHistory(client: pg.Client, options: LagHistoryOptio
     }));
     return { kind: 'lag-history', stepMs, series };
   } catch (error) {
-    const unavailable = unavailableBy(error, 'pgkeeper.lag_history');
-    if (unavailable === null) throw error;
-    return unavailable;
+    return unavailableBy(error, 'pgkeeper.lag_history');
   }
 }
 
@@ -87,6 +91,10 @@ const deleteSql = `delete from pgkeeper.lag_samples where id = any (array(
   (select id from pgkeeper.lag_samples where id <= (select max(id) from pgkeeper.lag_samples) - ${mostLagSamples}
    order by id limit ${deleteBatch})))`;
 
+/** Returns no row if the table is missing. Asking first keeps an error per sample out of the server log. */
+const accessSql = `select has_table_privilege(c.oid, 'insert') as granted
+  from pg_class c join pg_namespace n on n.oid = c.relnamespace where n.nspname = 'pgkeeper' and c.relname = 'lag_samples'`;
+
 export interface LagUpkeep {
   /** False only deletes old samples. */
   readonly records: boolean;
@@ -105,12 +113,16 @@ export async function maintainLagHistory(client: pg.Client, upkeep: LagUpkeep): 
       `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${upkeep.deadlineMs}`,
       [],
     );
+    const [access] = await query<{ readonly granted: boolean }>(accessSql, []);
+    if (access?.granted !== true)
+      return unavailable(
+        access === undefined ? 'missing-object' : 'missing-privilege',
+        'pgkeeper.lag_history',
+      );
     if (upkeep.records) await query(recordSql, []);
     await query(deleteSql, [upkeep.retentionMs]);
     return null;
   } catch (error) {
-    const unavailable = unavailableBy(error, 'pgkeeper.lag_history');
-    if (unavailable === null) throw error;
-    return unavailable;
+    return unavailableBy(error, 'pgkeeper.lag_history');
   }
 }

@@ -9,21 +9,21 @@ export interface Unavailable {
   readonly message: string;
 }
 
-/** Returns null if the error has another cause. `object` is the name that the operator knows. */
-export function unavailableBy(error: unknown, object: string): Unavailable | null {
+/** `object` is the name that the operator knows. */
+export function unavailable(cause: Unavailable['cause'], object: string): Unavailable {
+  const message =
+    cause === 'missing-object'
+      ? `${object} does not exist in this database; on the master, run pgkeeper migrate, or ALTER EXTENSION pg_keeper UPDATE`
+      : `this role lacks a privilege for ${object}; for the workers' role, run deploy/grants.sql on the master`;
+  return { kind: 'unavailable', cause, message };
+}
+
+/** Throws the error again if it has another cause. */
+export function unavailableBy(error: unknown, object: string): Unavailable {
   const code = (error as { readonly code?: unknown } | null)?.code;
-  if (code === '42P01' || code === '3F000')
-    return {
-      kind: 'unavailable',
-      cause: 'missing-object',
-      message: `${object} does not exist in this database; on the master, run pgkeeper migrate, or ALTER EXTENSION pg_keeper UPDATE`,
-    };
-  if (code !== '42501') return null;
-  return {
-    kind: 'unavailable',
-    cause: 'missing-privilege',
-    message: `this role lacks a privilege for ${object}; for the workers' role, run deploy/grants.sql on the master`,
-  };
+  if (code === '42P01' || code === '3F000') return unavailable('missing-object', object);
+  if (code === '42501') return unavailable('missing-privilege', object);
+  throw error;
 }
 
 /** Returns a query function whose calls share one deadline. When it passes, the client is closed. */

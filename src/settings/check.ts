@@ -148,7 +148,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     pgbouncer: readConsoles(read, given),
     pgbouncerTimeoutMs: read.duration('pgbouncer_timeout', shortestPauseMs, longestPauseMs),
     eventRetentionMs: read.duration('event_retention', 0, longestRetentionMs),
-    lagHistoryIntervalMs: read.duration('lag_history_interval', 0),
+    lagHistoryIntervalMs: readLagHistoryInterval(read),
     lagHistoryRetentionMs: read.duration('lag_history_retention', 1000, longestRetentionMs),
     lostWalLimitBytes: read.size('lost_wal_limit'),
     manageSlots: read.boolean('manage_slots'),
@@ -257,4 +257,11 @@ function derivedEntries(
   if (Number.isFinite(failoverMs)) add('lease_ttl', formatDuration(defaultLeaseMs(failoverMs)), '2/3 of T');
   if (found.dataDirectory !== null) add('data_directory', found.dataDirectory, 'found');
   return entries.map((entry) => [entry.name, entry]);
+}
+
+/** Every sample is a commit on the master, so a shorter interval would be a load of its own. */
+function readLagHistoryInterval(read: Reader): number {
+  const ms = read.duration('lag_history_interval', 0);
+  if (ms > 0 && ms < 1000) read.refuse('lag_history_interval', 'must be at least 1s, or 0 to record nothing');
+  return ms;
 }

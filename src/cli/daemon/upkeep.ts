@@ -19,6 +19,7 @@ import { messageOf } from '../../text/error-text.js';
 import type { WorkerView } from '../../worker/worker.js';
 import { programVersion } from '../terminal/version.js';
 import { ArchiveUpkeep } from './archive-upkeep.js';
+import { LagSampler } from './lag-sampler.js';
 
 const upkeepMs = 10_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
@@ -46,6 +47,8 @@ export class WorkerUpkeep {
   readonly #session = new KeptSession('pgkeeper upkeep');
   readonly #sessionOnMaster = new KeptSession('pgkeeper upkeep');
   readonly #archive: ArchiveUpkeep;
+  /** It has its own timer, and borrows the session on the local server. */
+  readonly #lagSampler: LagSampler;
   #archiverTimer: NodeJS.Timeout | null = null;
   /** A poll of the master's archiver, while it uses the session on the master. */
   #archiverPoll: Promise<void> | null = null;
@@ -65,10 +68,16 @@ export class WorkerUpkeep {
   constructor(options: WorkerUpkeepOptions) {
     this.#options = options;
     this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
+    this.#lagSampler = new LagSampler({
+      ...options,
+      mayWrite: () => isCalm(this.#view) && this.#view.state.startsWith('master:') && this.#view.nodes > 0,
+      withSession: (work) => (this.#polling ? null : this.#run(work)),
+    });
   }
 
   start(): void {
     this.#timer = setInterval(() => this.#poll(), upkeepMs);
+    this.#lagSampler.configure();
     this.#poll();
   }
 
@@ -77,6 +86,7 @@ export class WorkerUpkeep {
     if (this.#soon !== null) clearTimeout(this.#soon);
     if (this.#archiverTimer !== null) clearInterval(this.#archiverTimer);
     this.#timer = null;
+    this.#lagSampler.stop();
     this.#archive.interrupt();
     this.#endSessions();
   }
@@ -92,6 +102,7 @@ export class WorkerUpkeep {
    */
   soon(): void {
     if (this.#timer === null) return;
+    this.#lagSampler.configure();
     if (this.#soon !== null) clearTimeout(this.#soon);
     const isMaster = this.#view.state.startsWith('master:');
     this.#soon = setTimeout(() => this.#poll(), isMaster ? soonMs : (1.5 + Math.random()) * soonMs);
@@ -113,7 +124,6 @@ export class WorkerUpkeep {
   #poll(): void {
     if (this.#timer === null) return;
     if (this.#polling) return this.soon();
-    this.#polling = true;
     const work = async (client: pg.Client) => {
       const settings = this.#options.settings();
       const { eventRetentionMs, nodeName, manageSlots } = settings;
@@ -140,7 +150,12 @@ export class WorkerUpkeep {
       this.#saySlots(await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed));
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
-    this.#session
+    void this.#run(work);
+  }
+
+  #run(work: (client: pg.Client) => Promise<void>): Promise<void> {
+    this.#polling = true;
+    return this.#session
       .run(this.#options.settings().ownConninfo, deadlineMs, work)
       .catch(() => undefined)
       .finally(() => {

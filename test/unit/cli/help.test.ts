@@ -82,7 +82,6 @@ test('a command of Patroni or repmgr is a usage error that points to the right c
     ['show state', /"pgkeeper status"/],
     ['topology', /"pgkeeper status"/],
     ['cluster show', /"pgkeeper status"/],
-    ['history', /"pgkeeper events"/],
     ['promote n2', /"pgkeeper switchover NODE".*"pgkeeper failover NODE"/s],
     ['reload', /SIGHUP/],
     ['restart', /"pgkeeper maintenance NODE on"/],

@@ -1,0 +1,82 @@
+/** `pgkeeper history`: prints one line for each change of master. */
+import { changeReasons, type MasterChange, readHistory } from '../../postgres/history.js';
+import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import { withSession } from '../connection/session.js';
+import { grantsHint, sqlFailure } from '../connection/sql-failure.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { counted, print, printJson, say, tableLines } from '../terminal/output.js';
+
+export interface HistoryOptions extends ConnectionOptions {
+  readonly json?: boolean;
+  readonly limit: string;
+  readonly verbose?: boolean;
+}
+
+const deadlineMs = 30_000;
+
+export async function runHistory(options: HistoryOptions): Promise<ExitCode> {
+  if (!/^[1-9]\d{0,8}$/.test(options.limit))
+    throw new CommandFailure(exitCodes.usage, `--limit ${options.limit}: not a positive number`);
+  const limit = Number(options.limit);
+  const steps = options.verbose === true;
+  const history = await withSession(conninfoOf(options), ({ client }) =>
+    readHistory(client, { deadlineMs, limit, steps }).catch((error: unknown) => {
+      throw sqlFailure(error);
+    }),
+  );
+  if (history.kind === 'unavailable')
+    throw new CommandFailure(
+      exitCodes.failed,
+      history.message,
+      history.cause === 'missing-privilege'
+        ? [grantsHint]
+        : [
+            'If the registry is in another database, name it with -d.',
+            'If it is older than this program, "pgkeeper events" shows what happened.',
+          ],
+    );
+  const { changes, hasOlder } = history;
+  if (hasOlder) say(`showing only the newest ${counted(limit, 'change')}; use --limit for more`);
+  if (options.json === true) printJson(changes.map((change) => jsonOf(change, steps)));
+  else if (changes.length === 0) say('the stored events show no change of master');
+  else for (const line of historyLines(changes)) print(line);
+  return exitCodes.done;
+}
+
+/** The keys are the columns of the view. */
+function jsonOf(change: MasterChange, withSteps: boolean): object {
+  const { at, epoch, from, to, reason, downtimeMs, timeline, lsn } = change;
+  const row = { at, epoch, old_master: from, new_master: to, reason, downtime_ms: downtimeMs, timeline, lsn };
+  const steps = change.steps.map(({ offsetMs, ...step }) => ({ ...step, offset_ms: offsetMs }));
+  return withSteps ? { ...row, steps } : row;
+}
+
+/** The table, with the steps of each change below its line. */
+export function historyLines(changes: readonly MasterChange[]): readonly string[] {
+  const [heading = '', ...lines] = tableLines(
+    ['time (UTC)', 'epoch', 'from', 'to', 'reason', 'downtime'],
+    changes.map(({ at, epoch, from, to, reason, downtimeMs }) => [
+      at.slice(0, 19).replace('T', ' '),
+      epoch,
+      from,
+      to,
+      // A newer registry may have more reasons than this program.
+      reason === null ? null : (changeReasons[reason] ?? reason),
+      downtimeMs === null ? null : downtimeText(downtimeMs),
+    ]),
+  );
+  return [heading, ...changes.flatMap((change, index) => [lines[index] ?? '', ...stepLines(change)])];
+}
+
+function stepLines({ steps }: MasterChange): readonly string[] {
+  return steps.map(
+    ({ at, node, code, sentence }) =>
+      `  ${at.slice(11, 23)}  ${node}  ${code}: ${sentence.replaceAll('\n', '\\n')}`,
+  );
+}
+
+function downtimeText(ms: number): string {
+  if (ms < 1000) return `${ms} ms`;
+  if (ms < 120_000) return `${(ms / 1000).toFixed(1)} s`;
+  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
+}
