@@ -170,13 +170,19 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!renewed || !e.sent.has('end-sessions') || !isIdle(own)) return;
   const { registry } = k;
+  const members = registry?.syncMembers.join(', ') ?? '';
+  const needed = registry?.syncNeeded ?? 0;
   const details = {
     epoch: e.epoch,
     lsn: formatLsn(own.obs?.received ?? (0n as never)),
     held: heldVoters(k).length,
     voters: votersOf(k).length,
-    members: `{${registry?.syncMembers.join(', ') ?? ''}}`,
-    needed: registry?.syncNeeded ?? 0,
+    members: `{${members}}`,
+    needed,
+    commits:
+      needed > 0
+        ? `every acknowledged commit is on at least ${needed} of ${members}`
+        : 'commits did not wait for a standby',
   };
   const conninfo = nowhereConninfo(
     { name: k.settings.name },

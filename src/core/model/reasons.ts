@@ -57,8 +57,7 @@ export const reasons = {
   'fencing-command-failed': 'fencing_command failed ({detail}); not promoting',
   'command-done': '{hook}_command ran for {event}',
   'command-failed': '{hook}_command for {event} failed ({detail})',
-  promoting:
-    'promoting this node in epoch {epoch} at {lsn} with {held} of {voters} votes; every commit is on at least {needed} of {members}',
+  promoting: 'promoting this node in epoch {epoch} at {lsn} with {held} of {voters} votes; {commits}',
   promoted: 'the local PostgreSQL server left recovery after {tookMs} ms',
   'epoch-established': 'epoch {epoch} is stored on a majority of the voters, after {tookMs} ms',
   'master-ready':
