@@ -76,6 +76,19 @@ export function nowhereConninfo(node: Pick<Voter, 'name'>, present: string, ball
   return leadingNowhere(present, { application_name: node.name, fallback_application_name: ballot });
 }
 
+/**
+ * The port in the conninfo of a standby that has left `master` because it was ahead of it. The port is
+ * derived from the master's start time, so the mark holds for one run of that server, and any re-pointing
+ * removes it. Nothing else reads the port of a conninfo that leads nowhere.
+ */
+export function aheadMark(master: Observation): number {
+  return 10_000 + (Math.floor(master.startedAt) % 50_000);
+}
+
+export function wasAheadOf(standby: Observation, master: Observation): boolean {
+  return followsNobody(standby) && addressOf(standby.primaryConninfo)?.port === aheadMark(master);
+}
+
 /** The conninfo of a fenced server: it follows nobody, and keeps its ballot if it has one. */
 export function fencedConninfo(present: string): string {
   if (present.trim() === '') return '';

@@ -5,6 +5,7 @@
 import { followsNobody, isPointedAt, nowhereConninfo } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
+import { withKeywords } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { hasUnrecordedPromotion, isLostBranch, isSettled, originsToKeep } from '../history/ranking.js';
 import { isVoteGood, ownYouthMs, tryVotes } from '../lease/lease.js';
@@ -45,11 +46,13 @@ export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Obser
   return due(k, turn, until) && links.every((each) => each.session !== 'open' || each.obsAt >= until);
 }
 
-export function leaveDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation): void {
+/** `mark`: a port to leave in the conninfo (`aheadMark`). */
+export function leaveDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation, mark?: number): void {
   const self = voterNamed(k, k.settings.name);
   const own = ownLink(k);
   if (self === undefined || !mayLeave(k, turn)) return;
-  const conninfo = nowhereConninfo(self, ours.primaryConninfo, ballotText(ours.ballot, originsToKeep(ours)));
+  const nowhere = nowhereConninfo(self, ours.primaryConninfo, ballotText(ours.ballot, originsToKeep(ours)));
+  const conninfo = mark === undefined ? nowhere : withKeywords(nowhere, { port: String(mark) });
   if (!due(k, turn, role.leftAt + leaveAgainMs) || !send(k, turn, own, { kind: 'follow', conninfo })) return;
   role.leftAt = k.now;
   own.obsAt = Number.NEGATIVE_INFINITY;

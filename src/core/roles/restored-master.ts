@@ -2,8 +2,10 @@
  * A master whose data directory was restored from a backup keeps its timeline, and writes new WAL at
  * positions that its standbys have filled already. It lacks acknowledged commits, and a standby that streams
  * from it is corrupted. Both sides compare WAL positions once for each start of the master's server.
+ * A standby that finds itself ahead leaves a mark, because clients soon write the master past that position.
  */
 
+import { aheadMark, wasAheadOf } from '../detection/following.js';
 import { formatLsn } from '../formats/lsn.js';
 import { hasOwnWal } from '../history/own-wal.js';
 import { hasUnrecordedPromotion } from '../history/ranking.js';
@@ -67,7 +69,7 @@ export function avoidRestoredMaster(k: Keeper, turn: Turn, role: Standby, master
   if (verdict !== 'behind') return verdict === 'asking';
   const leftAt = role.leftAt;
   const details = { master: master.voter, theirs: positionOf(master.obs), ours: positionOf(own.obs) };
-  leaveDeadEnd(k, turn, role, own.obs);
+  leaveDeadEnd(k, turn, role, own.obs, aheadMark(master.obs));
   if (role.leftAt !== leftAt) note(k, turn, 'master-behind-seen', details);
   return true;
 }
@@ -95,8 +97,8 @@ function compare(
 }
 
 function isAheadOnSameTimeline(standby: Observation, master: Observation): boolean {
-  if (!standby.inRecovery || standby.received <= master.received || standby.timeline !== master.timeline)
-    return false;
+  if (!standby.inRecovery || standby.timeline !== master.timeline) return false;
+  if (standby.received <= master.received && !wasAheadOf(standby, master)) return false;
   if (standby.registry === null || standby.registry.promotionId !== master.registry?.promotionId)
     return false;
   return !hasUnrecordedPromotion(master) && standby.diverged !== true && !hasOwnWal(standby, master);

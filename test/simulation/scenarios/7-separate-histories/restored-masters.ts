@@ -61,6 +61,28 @@ export const restoredMasters: readonly Scenario[] = [
     },
   },
   {
+    name: 'I31 a restored master writes past its standbys before its worker starts',
+    why: 'the positions no longer show that the standbys have WAL which it lacks',
+    setting,
+    script(stage) {
+      const commit = restoreMaster(stage);
+      stage.host('n1').powerOn();
+      stage.server('n1').start();
+      for (const name of ['n2', 'n3']) stage.untilDecided(name, 'master-behind-seen');
+      stage.run(500);
+      stage.server('n1').append(50_000);
+      stage.run(45_000);
+      stage.host('n1').startWorker();
+      stage.expect('the master has the commit', stage.has(stage.untilAnyMaster(['n1', 'n2', 'n3']), commit));
+      stage.untilDecided('n1', 'rejoined');
+    },
+    without: {
+      rule: 'a standby that was ahead of its master leaves a mark',
+      replacements: one('core/roles/restored-master.js', ' && !wasAheadOf(standby, master)', ''),
+      shows: /the master has the commit|is master|^S\d/,
+    },
+  },
+  {
     name: 'I31 the master is restored as a standby, and the only node with the last commit is away',
     why: 'the former master would stand in for that member of R',
     setting,
