@@ -3,7 +3,7 @@
  * and no decision depends on it. A view holds no conninfo.
  */
 import { mayHaveLeftRecovery } from './election/election-round.js';
-import { parseStandbyNames } from './formats/standby-names.js';
+import { isSameName, parseStandbyNames } from './formats/standby-names.js';
 import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
@@ -46,9 +46,10 @@ export interface NodeView {
 
 /**
  * A change of the synchronous set holds commits for a moment. A balancer that saw this would drop its
- * clients, so a commit hold counts only when it has lasted this long.
+ * clients, so such a hold counts only when it has lasted this long. A change that cannot prove its hold is
+ * abandoned earlier.
  */
-const briefHoldMs = 1000;
+const briefHoldMs = 5000;
 
 /** `now` may be later than the last step: a worker that wakes from a stall has not taken one yet. */
 export function nodeView(k: Keeper, now: number): NodeView {
@@ -60,7 +61,8 @@ export function nodeView(k: Keeper, now: number): NodeView {
   return {
     name: settings.name,
     state: stateName(k),
-    isPrimary: role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(role, local, now),
+    isPrimary:
+      role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(k, role, local, now),
     isReplica,
     sync: isReplica ? syncMethod(k) : null,
     lagBytes: local?.inRecovery === true ? lagBytes(k, local) : null,
@@ -85,9 +87,11 @@ export function nodeView(k: Keeper, now: number): NodeView {
   };
 }
 
-function acknowledges(master: Master, local: Observation, now: number): boolean {
+function acknowledges(k: Keeper, master: Master, local: Observation, now: number): boolean {
   if (local.inRecovery || master.holdProven || master.lapsedAt !== null) return false;
-  return local.names !== holdNames || now - (master.change?.since ?? master.since) < briefHoldMs;
+  if (local.names !== holdNames || now - master.changeHeldAt < briefHoldMs) return true;
+  // With sync off, an election lifts the hold by resetting the setting. Only the next poll shows that.
+  return k.registry?.syncWished === 0 && ownLink(k).obsAt < master.since;
 }
 
 function servesReads(k: Keeper, local: Observation): boolean {
@@ -96,11 +100,21 @@ function servesReads(k: Keeper, local: Observation): boolean {
   return role.kind === 'standby' || (role.kind === 'electing' && !mayHaveLeftRecovery(role));
 }
 
-function syncMethod({ registry, settings }: Keeper): NodeView['sync'] {
+function syncMethod(k: Keeper): NodeView['sync'] {
+  const { registry, settings } = k;
   if (registry === null || registry.syncNeeded === 0 || !registry.syncMembers.includes(settings.name))
     return null;
+  // A standby that is cut off does not learn that the master has dropped it from the set.
+  const master = masterLink(k);
+  if (master?.session !== 'open') return null;
   const parsed = parseStandbyNames(registry.syncWish);
-  return parsed.kind === 'parsed' && parsed.value.method === 'quorum' ? 'quorum' : 'priority';
+  if (parsed.kind === 'parsed' && parsed.value.method === 'quorum') return 'quorum';
+  // With FIRST k, commits wait only for the k streaming members of the highest priority.
+  const awaited = (master.obs?.replication ?? [])
+    .filter(({ state, priority }) => state === 'streaming' && priority > 0)
+    .sort((a, b) => a.priority - b.priority)
+    .slice(0, registry.syncNeeded);
+  return awaited.some(({ name }) => isSameName(name, settings.name)) ? 'priority' : null;
 }
 
 /**

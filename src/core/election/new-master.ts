@@ -19,6 +19,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     commandRuns: false,
     lapsedAt: null,
     change: null,
+    changeHeldAt: Number.NEGATIVE_INFINITY,
     changeAfter: k.now,
     establishedVersion: -1,
     establishedLsn: noLsn,

@@ -17,6 +17,8 @@ export interface Master {
   /** When the lease lapsed during a pause while this server kept running. */
   lapsedAt: number | null;
   change: SyncChange | null;
+  /** When a change of the synchronous set last began to hold commits that went on before. Only for the view. */
+  changeHeldAt: number;
   /** Start no change of the synchronous set before this time. */
   changeAfter: number;
   /** The version of the cluster state that is known to be on a majority. */

@@ -37,6 +37,7 @@ export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: Syn
     to: describeSync(step.target),
     path: step.path,
   });
+  if (step.path === 'under-hold' && ownLink(k).obs?.names !== holdNames) master.changeHeldAt = k.now;
   master.change = {
     target: step.target,
     path: step.path,
