@@ -1,41 +1,25 @@
-/**
- * The read-only HTTP listener. It shares the event loop with the lease renewals, so it limits what a client
- * can cost: connections, header size, time, and one request for each connection.
- */
-import { createHash, timingSafeEqual } from 'node:crypto';
+/** The read-only HTTP listener: binds the port, and answers each request from its route. */
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import * as http from 'node:http';
+import * as net from 'node:net';
+import * as tls from 'node:tls';
+import { Connections, limits, takeOneRequest } from './connections.js';
+import { type CredentialFiles, type Credentials, isAuthorized, readCredentials } from './credentials.js';
 import { type Answer, type Routes, textAnswer } from './route.js';
 
-export interface ListenerOptions {
+export interface ListenerOptions extends CredentialFiles {
   /** Null = every address. */
   readonly host: string | null;
   readonly port: number;
-  readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
-  readonly tokenFile: string | null;
 }
 
 export interface Listener {
+  /** Reads the certificate and the token again. If it rejects, the old ones stay in use. */
+  reload(): Promise<void>;
   close(): void;
 }
 
-const mostConnections = 256;
-const mostHeaderBytes = 8192;
-/** For a TLS handshake, and for the head of a request. */
-const requestMs = 2000;
-/** For a whole connection. */
-const connectionMs = 15_000;
 const methods = ['GET', 'HEAD', 'OPTIONS'];
-
-const serverOptions: http.ServerOptions = {
-  // HAProxy sends no Host header unless it is told to.
-  requireHostHeader: false,
-  maxHeaderSize: mostHeaderBytes,
-  headersTimeout: requestMs,
-  requestTimeout: requestMs,
-  connectionsCheckingInterval: requestMs / 2,
-};
 
 /** Rejects if a file cannot be read or the address cannot be bound. */
 export async function listen(
@@ -43,61 +27,63 @@ export async function listen(
   routes: Routes,
   onError: (error: unknown) => void,
 ): Promise<Listener> {
-  const token = options.tokenFile === null ? null : await readToken(options.tokenFile);
-  const server = await createServer(options);
-  server.maxConnections = mostConnections;
-  server.maxRequestsPerSocket = 1;
-  server.timeout = connectionMs;
-  server.on('request', (request, response) => {
-    void answerOf(request, routes, token)
+  let credentials = await readCredentials(options);
+  // HAProxy sends no Host header unless it is told to.
+  const parser = http.createServer({ requireHostHeader: false }, (request, response) => {
+    answerOf(request, routes, credentials)
+      .then((answer) => send(response, answer))
       .catch((error: unknown) => {
         onError(error);
-        return textAnswer(500, "internal error; see the worker's log");
-      })
-      .then((answer) => send(response, answer));
+        if (response.headersSent) response.destroy();
+        else send(response, textAnswer(500, "internal error; see the worker's log"));
+      });
   });
+  const server = createServer(credentials, (socket) =>
+    takeOneRequest(socket, (stream) => parser.emit('connection', stream)),
+  );
+  const connections = new Connections();
+  server.on('connection', (socket) => connections.admit(socket));
   server.listen({ port: options.port, ...(options.host === null ? {} : { host: options.host }) });
   await once(server, 'listening');
   server.on('error', onError);
   return {
+    reload: async () => {
+      credentials = await readCredentials(options);
+      if (server instanceof tls.Server && credentials.tls !== null) server.setSecureContext(credentials.tls);
+    },
     close: () => {
       server.close();
-      server.closeAllConnections();
+      connections.closeAll();
     },
   };
 }
 
-async function createServer({ tls }: ListenerOptions): Promise<http.Server> {
-  if (tls === null) return http.createServer(serverOptions);
-  const https = await import('node:https');
-  const [cert, key] = await Promise.all([readFile(tls.certFile), readFile(tls.keyFile)]);
-  return https.createServer({ ...serverOptions, cert, key, handshakeTimeout: requestMs });
-}
-
-async function readToken(path: string): Promise<Buffer> {
-  const token = (await readFile(path, 'utf8')).trim();
-  if (!/^[!-~]+$/.test(token)) throw new Error(`${path} must hold one token of printable ASCII characters`);
-  return digestOf(token);
-}
-
-/** Digests have equal lengths, so comparing them takes constant time. */
-function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest();
+function createServer(credentials: Credentials, serve: (socket: net.Socket) => void): net.Server {
+  // A client may close its side after the request, and still expects the answer.
+  const options = { allowHalfOpen: true, noDelay: true };
+  if (credentials.tls === null) return net.createServer(options, serve);
+  const server = tls.createServer(
+    { ...options, ...credentials.tls, handshakeTimeout: limits.stepMs },
+    (socket) => {
+      socket.disableRenegotiation();
+      serve(socket);
+    },
+  );
+  return server.on('tlsClientError', (_, socket) => socket.destroy());
 }
 
 async function answerOf(
   request: http.IncomingMessage,
   routes: Routes,
-  token: Buffer | null,
+  credentials: Credentials,
 ): Promise<Answer> {
   if (!methods.includes(request.method ?? ''))
     return withHeader(textAnswer(405, 'this listener is read-only'), 'allow', methods.join(', '));
   const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '') ?? [];
   const route = routes.get(path.replace(/(?<=.)\/$/, ''));
   if (route === undefined) return textAnswer(404, 'no such path; try /primary, /replica, /metrics or /ui');
-  const given = /^Bearer +(\S+)$/i.exec(request.headers.authorization ?? '')?.[1] ?? '';
-  const isAuthorized = token === null || timingSafeEqual(digestOf(given), token);
-  if (isAuthorized || route.isOpen) return route.answer(new URLSearchParams(query), isAuthorized);
+  const hasToken = isAuthorized(credentials, request.headers.authorization);
+  if (hasToken || route.isOpen) return route.answer(new URLSearchParams(query), hasToken);
   return withHeader(textAnswer(401, 'send "Authorization: Bearer TOKEN"'), 'www-authenticate', 'Bearer');
 }
 

@@ -3,6 +3,7 @@
  * problems at once, each with the value, its source and what would be accepted. It reads no file and no
  * server.
  */
+import { resolve } from 'node:path';
 import { conninfoProblem, parseConninfo } from '../core/formats/conninfo.js';
 import { holdNames } from '../core/model/types.js';
 import { formatDuration, parseDuration } from '../text/duration.js';
@@ -155,7 +156,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     logLevel,
     logFormat: read.choice('log_format', logFormats) ?? 'auto',
     clusterName: readClusterName(read),
-    http: readHttp(read),
+    http: readHttp(read, found.dataDirectory),
     ownConninfo: conninfo,
     dataDirectory: found.dataDirectory,
     binDirectory: read.text('bin_directory') || null,
@@ -201,7 +202,8 @@ function readClusterName(read: Reader): string {
   return name;
 }
 
-function readHttp(read: Reader): HttpSettings | null {
+/** A relative path starts at the data directory, as for ssl_cert_file. */
+function readHttp(read: Reader, dataDirectory: string | null): HttpSettings | null {
   const text = read.text('http_listen');
   if (['', 'off'].includes(text.trim().toLowerCase())) return null;
   const address = parseListenAddress(text);
@@ -209,11 +211,12 @@ function readHttp(read: Reader): HttpSettings | null {
     read.refuse('http_listen', 'must be off or ADDRESS:PORT, as in 10.0.0.1:8008, *:8008 or [::1]:8008');
     return null;
   }
-  const [certFile, keyFile] = [read.text('http_cert_file'), read.text('http_key_file')];
+  const file = (name: SettingName) => read.text(name) && resolve(dataDirectory ?? '', read.text(name));
+  const [certFile, keyFile] = [file('http_cert_file'), file('http_key_file')];
   if ((certFile === '') !== (keyFile === ''))
     read.problems.push('pg_keeper.http_cert_file and pg_keeper.http_key_file: give both or none');
   const tls = certFile === '' ? null : { certFile, keyFile };
-  return { ...address, tls, tokenFile: read.text('http_token_file') || null };
+  return { ...address, tls, tokenFile: file('http_token_file') || null };
 }
 
 /** 2/3 of T, in whole ms. */

@@ -2,6 +2,7 @@
  * Keeps the HTTP listener in step with the settings. A listener that cannot start is logged and tried again.
  * It never ends the worker, which would put the server at risk.
  */
+import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { Listener, ListenerOptions } from '../../http/listener.js';
 import type { Routes } from '../../http/route.js';
 import type { Logger } from '../../logging.js';
@@ -25,11 +26,20 @@ export class HttpService {
     this.#logger = logger;
   }
 
-  /** Null stops the listener. */
+  /** Null stops the listener. With the same options, the port stays open and the files are read again. */
   configure(wanted: ListenerOptions | null): void {
-    if (JSON.stringify(wanted) === JSON.stringify(this.#wanted)) return;
+    const isSame = JSON.stringify(wanted) === JSON.stringify(this.#wanted);
     this.#wanted = wanted;
-    this.#restartSoon();
+    if (isSame) this.#restarts = this.#restarts.then(() => this.#reloadFiles());
+    else this.#restartSoon();
+  }
+
+  async #reloadFiles(): Promise<void> {
+    try {
+      await this.#listener?.reload();
+    } catch (error) {
+      this.#logger.error(`the HTTP listener keeps its old certificate and token: ${messageOf(error)}`);
+    }
   }
 
   #restartSoon(): void {
@@ -48,7 +58,7 @@ export class HttpService {
       const { listen, routesOf } = await import('./http-routes.js');
       this.#routes ??= routesOf(this.#sources);
       this.#listener = await listen(wanted, this.#routes, (error) =>
-        this.#logger.warn(`an HTTP request failed: ${messageOf(error)}`),
+        this.#logger.warn(`an HTTP request failed: ${maskConninfo(messageOf(error))}`),
       );
       this.#loggedFailure = '';
       this.#logger.info(`listening for ${wanted.tls === null ? 'HTTP' : 'HTTPS'} on ${address}`);

@@ -339,13 +339,13 @@ class Daemon {
       );
     const before = JSON.stringify(this.#settings);
     this.#settings = next;
+    if (!this.#stopping) this.#http.configure(next.http);
     if (JSON.stringify(next) === before) return;
     this.#core = coreSettingsOf(next, this.#core.seed);
     this.#logger.level = next.logLevel;
     this.#logger.info(shownSettings(next), 'settings changed');
     this.#worker.changeSettings(this.#core);
     this.#upkeep.soon();
-    if (!this.#stopping) this.#http.configure(next.http);
   }
 }
 

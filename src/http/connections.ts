@@ -1,0 +1,99 @@
+/**
+ * Limits what HTTP clients can cost the event loop, which also renews the lease. The HTTP parser gets the head
+ * of one request for each connection and nothing more. Given a whole socket, it would parse thousands of
+ * pipelined requests in one turn.
+ */
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+
+export const limits = {
+  connections: 256,
+  headBytes: 8192,
+  /** What a client may send after the head. It is discarded. */
+  surplusBytes: 65_536,
+  /** For a TLS handshake, for the head of a request, and for the client to close after the answer. */
+  stepMs: 2000,
+  connectionMs: 30_000,
+} as const;
+
+/** The open connections, oldest first. */
+export class Connections {
+  readonly #open = new Set<Socket>();
+
+  /** At the limit, closes the oldest one. Refusing the new one would let idle clients block a balancer. */
+  admit(socket: Socket): void {
+    const [oldest] = this.#open;
+    if (oldest !== undefined && this.#open.size >= limits.connections) {
+      this.#open.delete(oldest);
+      oldest.destroy();
+    }
+    this.#open.add(socket);
+    const timer = setTimeout(() => socket.destroy(), limits.connectionMs);
+    socket.on('error', () => undefined);
+    socket.once('close', () => {
+      clearTimeout(timer);
+      this.#open.delete(socket);
+    });
+  }
+
+  closeAll(): void {
+    for (const socket of this.#open) socket.destroy();
+  }
+}
+
+const tooLarge = 'HTTP/1.1 431 Request Header Fields Too Large\r\nconnection: close\r\n\r\n';
+
+/** Calls `serve` with a stream that yields the head of the first request, and writes to `socket`. */
+export function takeOneRequest(socket: Socket, serve: (stream: Duplex) => void): void {
+  /** Null once the head is complete or refused. */
+  let head: string | null = '';
+  let surplus = 0;
+  const dropIfIncomplete = () => head !== null && socket.destroy();
+  // After a stall, timers run before sockets are read. A request that has arrived meanwhile is still served.
+  const timer = setTimeout(() => setImmediate(dropIfIncomplete), limits.stepMs);
+  socket.on('error', () => socket.destroy());
+  socket.once('end', dropIfIncomplete);
+  socket.once('close', () => clearTimeout(timer));
+  socket.on('data', (chunk: Buffer) => {
+    if (head === null) {
+      surplus += chunk.length;
+      if (surplus > limits.surplusBytes) socket.destroy();
+      return;
+    }
+    const text = head + chunk.toString('latin1', 0, limits.headBytes - head.length);
+    const [blankLine] = /\n\r?\n/.exec(text) ?? [];
+    head = blankLine === undefined && text.length < limits.headBytes ? text : null;
+    if (blankLine !== undefined) serve(streamOf(text.slice(0, text.indexOf(blankLine)) + blankLine, socket));
+    else if (head === null) {
+      socket.write(tooLarge);
+      finish(socket);
+    }
+  });
+}
+
+function streamOf(head: string, socket: Socket): Duplex {
+  const stream = new Duplex({
+    read: () => undefined,
+    write: (chunk: Buffer, _encoding, done) => {
+      socket.write(chunk);
+      done();
+    },
+    final: (done) => {
+      finish(socket);
+      done();
+    },
+    destroy: (_error, done) => {
+      finish(socket);
+      done(null);
+    },
+  });
+  stream.push(head, 'latin1');
+  socket.once('close', () => stream.destroy());
+  return stream;
+}
+
+/** Lets the client close first. Closing with unread data resets the connection, which can lose the answer. */
+function finish(socket: Socket): void {
+  if (socket.writableEnded || socket.destroyed) return;
+  socket.end(() => socket.setTimeout(limits.stepMs, () => socket.destroy()));
+}

@@ -1,0 +1,51 @@
+/** The listener's certificate and bearer token, read from their files. No error repeats a file's contents. */
+import { createHash, timingSafeEqual } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { createSecureContext } from 'node:tls';
+import { messageOf } from '../text/error-text.js';
+
+export interface CredentialFiles {
+  readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
+  readonly tokenFile: string | null;
+}
+
+export interface Credentials {
+  readonly tls: { readonly cert: Buffer; readonly key: Buffer } | null;
+  readonly tokenDigest: Buffer | null;
+}
+
+export async function readCredentials({ tls, tokenFile }: CredentialFiles): Promise<Credentials> {
+  return {
+    tls: tls === null ? null : await readCertificate(tls.certFile, tls.keyFile),
+    tokenDigest: tokenFile === null ? null : digestOf(await readToken(tokenFile)),
+  };
+}
+
+/** `authorization` is the header of that name. */
+export function isAuthorized({ tokenDigest }: Credentials, authorization = ''): boolean {
+  if (tokenDigest === null) return true;
+  return timingSafeEqual(digestOf(/^Bearer +(\S+)$/i.exec(authorization)?.[1] ?? ''), tokenDigest);
+}
+
+async function readCertificate(certFile: string, keyFile: string): Promise<Credentials['tls']> {
+  const pair = { cert: await readFile(certFile), key: await readFile(keyFile) };
+  try {
+    createSecureContext(pair);
+  } catch (error) {
+    throw new Error(
+      `${certFile} and ${keyFile} must hold a certificate and its key in PEM, without a passphrase (${messageOf(error)})`,
+    );
+  }
+  return pair;
+}
+
+async function readToken(path: string): Promise<string> {
+  const token = (await readFile(path, 'utf8')).trim();
+  if (!/^[!-~]+$/.test(token)) throw new Error(`${path} must hold one token of printable ASCII characters`);
+  return token;
+}
+
+/** Digests have equal lengths, so comparing them takes constant time. */
+function digestOf(token: string): Buffer {
+  return createHash('sha256').update(token).digest();
+}
