@@ -1,0 +1,76 @@
+/** The HTTP paths that read from servers, and /config. Requests for the same path share one read. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { patroniConfig, patroniNode } from '../../http/patroni-node.js';
+import { type Answer, jsonAnswer, type Route, type Routes, textAnswer } from '../../http/route.js';
+import { sharedRead } from '../../http/shared-read.js';
+import { readHistory } from '../../postgres/history.js';
+import { readServerDetails } from '../../postgres/server-details.js';
+import type { ClusterPoll } from '../cluster/cluster-poll.js';
+import { statusOf } from '../commands/status.js';
+import { type NodeAddress, readFromAny } from './any-node.js';
+import { type ClusterSnapshot, type Snapshot, snapshotKeepMs } from './cluster-snapshot.js';
+import type { RouteSources } from './http-routes.js';
+import { patroniCluster } from './patroni-cluster.js';
+import { patroniHistory } from './patroni-history.js';
+
+/** /patroni waits this long for the local server, and then answers without the details. */
+const detailsMs = 1000;
+const historyMs = 4000;
+
+export function clusterRoutes(
+  sources: RouteSources,
+  snapshot: ClusterSnapshot,
+  servers: () => readonly NodeAddress[],
+): Routes {
+  const config = () => {
+    const { keepaliveTimeMs, keepaliveCount } = sources.settings();
+    return jsonAnswer(patroniConfig(sources.view(), keepaliveTimeMs, keepaliveCount));
+  };
+  return new Map([
+    ['/status', snapshotRoute(snapshot, statusOf)],
+    ['/cluster', snapshotRoute(snapshot, (cluster) => patroniCluster(cluster, sources.clusterName()))],
+    ['/patroni', nodeRoute(sources)],
+    ['/history', { isOpen: false, answer: sharedRead(() => historyAnswer(servers()), snapshotKeepMs) }],
+    ['/config', { isOpen: false, answer: config }],
+  ]);
+}
+
+/** Shapes each poll once, since many waiting requests are answered in one turn of the event loop. */
+function snapshotRoute(snapshot: ClusterSnapshot, shape: (cluster: ClusterPoll) => unknown): Route {
+  const answers = new WeakMap<Snapshot, Answer>();
+  return {
+    isOpen: false,
+    answer: async () => {
+      const latest = await snapshot.latest();
+      if (latest.kind === 'none') return textAnswer(503, latest.reason);
+      const answer = answers.get(latest) ?? jsonAnswer(shape(latest.cluster));
+      answers.set(latest, answer);
+      return answer;
+    },
+  };
+}
+
+function nodeRoute({ view, settings, clusterName, version }: RouteSources): Route {
+  const details = sharedRead(() => {
+    const local = { name: settings().nodeName, conninfo: settings().ownConninfo };
+    return readFromAny([local], ({ client }) => readServerDetails(client, detailsMs));
+  }, snapshotKeepMs);
+  return {
+    isOpen: false,
+    answer: async () => {
+      const read = view().server === null ? null : await Promise.race([details(), delay(detailsMs, null)]);
+      return jsonAnswer(
+        patroniNode(view(), clusterName(), version, read?.kind === 'read' ? read.value : null),
+      );
+    },
+  };
+}
+
+async function historyAnswer(servers: readonly NodeAddress[]): Promise<Answer> {
+  const read = await readFromAny(servers, ({ client }) => readHistory(client, { deadlineMs: historyMs }));
+  if (read.kind === 'failed') return textAnswer(503, read.reason);
+  const history = read.value;
+  return history.kind === 'history'
+    ? jsonAnswer(patroniHistory(history.changes))
+    : textAnswer(503, history.message);
+}

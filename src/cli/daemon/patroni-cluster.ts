@@ -1,0 +1,74 @@
+/** The cluster in the shape of Patroni's `GET /cluster`. Pure. */
+import { keywordOf } from '../../core/formats/conninfo.js';
+import { isSocketHost } from '../../core/formats/conninfo-rules.js';
+import { formatLsn } from '../../core/formats/lsn.js';
+import { defaultPort } from '../../postgres/node-address.js';
+import { parseListenAddress } from '../../settings/http.js';
+import { answered, type ClusterPoll, type NodePoll } from '../cluster/cluster-poll.js';
+import type { ClusterStatus } from '../cluster/cluster-status.js';
+import type { Answered } from '../cluster/server-poll.js';
+import { statusOf } from '../commands/status.js';
+
+const unknown = 'unknown';
+
+/** Witnesses are left out: Patroni's tools expect every member to have the data. */
+export function patroniCluster(cluster: ClusterPoll, scope: string): object {
+  const status = statusOf(cluster);
+  const members = cluster.nodes
+    .filter(({ voter }) => voter.kind === 'node')
+    .sort((a, b) => (a.voter.name < b.voter.name ? -1 : 1))
+    .map((node) => memberOf(node, status));
+  return { members, scope, ...(status.pause === null ? {} : { pause: true }) };
+}
+
+function memberOf(node: NodePoll, status: ClusterStatus): object {
+  const { name, conninfo } = node.voter;
+  const poll = answered(node);
+  const host = keywordOf(conninfo, 'host') || keywordOf(conninfo, 'hostaddr') || '';
+  const shown = status.nodes.find((one) => one.name === name);
+  const hasLease = status.master === name && status.quorum.held >= status.quorum.needed;
+  const isLeader = hasLease && poll?.observation.inRecovery === false;
+  const standbyRole = { sync: 'sync_standby', quorum: 'quorum_standby' }[shown?.sync_state ?? ''];
+  const isStreaming = poll?.observation.walReceiver?.status === 'streaming';
+  return {
+    name,
+    role: isLeader ? 'leader' : (standbyRole ?? 'replica'),
+    state: poll === null ? 'stopped' : isStreaming ? 'streaming' : 'running',
+    host,
+    port: Number(keywordOf(conninfo, 'port') || defaultPort),
+    ...(poll === null ? {} : { ...apiUrlOf(poll, host), timeline: poll.observation.timeline }),
+    ...(isLeader ? {} : positionsOf(poll, status, shown?.lag_bytes ?? null)),
+  };
+}
+
+function positionsOf(
+  poll: Answered | null,
+  { master, nodes }: ClusterStatus,
+  lagBytes: number | null,
+): object {
+  const standby = poll?.observation.inRecovery === true ? poll.observation : null;
+  const hasMaster = nodes.some(
+    ({ name, role, reachable }) => name === master && role === 'master' && reachable,
+  );
+  const lag = standby !== null && hasMaster ? lagBytes : null;
+  const unreplayed = standby === null ? 0 : Number(standby.received - standby.replayed);
+  const replayed = standby === null ? unknown : formatLsn(standby.replayed);
+  return {
+    lag: lag ?? unknown,
+    receive_lag: lag === null ? unknown : Math.max(0, lag - unreplayed),
+    replay_lag: lag ?? unknown,
+    lsn: replayed,
+    receive_lsn: standby === null ? unknown : formatLsn(standby.received),
+    replay_lsn: replayed,
+  };
+}
+
+/** From the settings of that node's server. A listener on every address gets the node's registered host. */
+function apiUrlOf({ keeperSettings }: Answered, nodeHost: string): object {
+  const address = parseListenAddress(keeperSettings['http_listen'] ?? '');
+  if (address === null) return {};
+  const host = address.host === null || ['0.0.0.0', '::'].includes(address.host) ? nodeHost : address.host;
+  if (host === '' || isSocketHost(host)) return {};
+  const scheme = keeperSettings['http_cert_file'] ? 'https' : 'http';
+  return { api_url: `${scheme}://${host.includes(':') ? `[${host}]` : host}:${address.port}/patroni` };
+}
