@@ -9,7 +9,9 @@ import { whyNoFirewall } from '../support/hosts.js';
 const others = ({ cluster }: FaultScene, node: TestNode) =>
   cluster.nodes.map(({ name }) => name).filter((name) => name !== node.name);
 
-faultSuite('partitions of three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
+const options = { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)', asksPrimary: true };
+
+faultSuite('partitions of three hosts', options, (step) => {
   step('master cut off from all, packets dropped', {}, async (scene) => {
     scene.strike();
     scene.hosts.isolate(scene.master.name);

@@ -16,6 +16,7 @@ import { atExit } from './at-exit.js';
 import { ClientBeside } from './client-beside.js';
 import { program } from './command-line.js';
 import { failoverTimeMs, installation, keepaliveMs, leaseTtlMs, untilAllVote } from './failover-cluster.js';
+import { PrimaryProbe } from './fault-primaries.js';
 import { type ClusterFacts, type Prediction, type ToldEvent, toldBy } from './fault-record.js';
 import { guardsOf } from './guards.js';
 import { Hosts } from './hosts.js';
@@ -26,6 +27,8 @@ export const facts: ClusterFacts = { postgres: installation.version, failoverTim
 export interface SceneOptions extends Partial<ClusterOptions> {
   readonly nodes: number;
   readonly syncNames: string;
+  /** Starts the HTTP listeners, and asks every node for /primary throughout. */
+  readonly asksPrimary?: boolean;
   /** Runs before the first server is created. `folder` will contain one subfolder per node. */
   readonly prepare?: (folder: string) => void;
   /** Runs after the last process has exited. */
@@ -34,6 +37,7 @@ export interface SceneOptions extends Partial<ClusterOptions> {
 
 /** The retry interval is the recommended one. The debug level also logs repeated decisions. */
 const sceneSettings = { wal_retrieve_retry_interval: '500ms', 'pg_keeper.log_level': 'debug' };
+const httpPort = 8008;
 const recoveryTimeoutMs = 90_000;
 
 export class FaultScene {
@@ -41,6 +45,7 @@ export class FaultScene {
   readonly hosts: Hosts;
   readonly cluster: TestCluster;
   readonly clients = new Map<string, ClientBeside>();
+  readonly primaries = new PrimaryProbe();
   /** When the current case injected its fault, as performance.now(). */
   since = 0;
   #master: TestNode | null = null;
@@ -63,7 +68,11 @@ export class FaultScene {
       placeOf: (name) => this.hosts.placeOf(name),
       ...preparedServers(options),
       ...options,
-      settings: { ...sceneSettings, ...options.settings },
+      settings: {
+        ...sceneSettings,
+        ...(options.asksPrimary ? { 'pg_keeper.http_listen': `*:${httpPort}` } : {}),
+        ...options.settings,
+      },
     });
   }
 
@@ -77,12 +86,14 @@ export class FaultScene {
       const client = new ClientBeside(server, i);
       client.start();
       this.clients.set(name, client);
+      if (this.options.asksPrimary) this.primaries.start(name, { host: server.host, port: httpPort });
     });
     await until('the client on n1 writes', () => this.all.some(({ server }) => server === 'n1'));
   }
 
   async remove(): Promise<void> {
     if (this.#removed) return;
+    this.primaries.stop();
     for (const client of this.clients.values()) client.stop();
     this.#keepLogs();
     this.hosts.heal();
@@ -114,6 +125,7 @@ export class FaultScene {
 
   removeNow(): void {
     if (this.#removed) return;
+    this.primaries.stop();
     for (const client of this.clients.values()) client.stop();
     for (const { worker } of this.cluster.nodes) worker.killNow();
     this.#signalGuards('SIGKILL');

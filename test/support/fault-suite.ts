@@ -8,6 +8,7 @@ import { isRecurring } from '../../src/core/links/turn.js';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
+import { assertOnePrimary } from './fault-primaries.js';
 import {
   keepRecord,
   longestSilence,
@@ -136,10 +137,19 @@ async function runCase(
       events: summaryOf(events, rolesOf(scene, old, now)),
       told: events,
     });
+    if (scene.options.asksPrimary) await checkPrimaries(scene, now, end);
     assertOutcome(measured, expectedOf(scene, expected), old, now, events, lost);
   } catch (error) {
     throw withLogs(error, scene.cluster.logs());
   }
+}
+
+/** No two nodes have answered /primary with 200 together, and the master does so now. */
+async function checkPrimaries({ primaries }: FaultScene, master: TestNode, since: number): Promise<void> {
+  assertOnePrimary(primaries.answers);
+  await until(`${master.name} answers /primary with 200`, () =>
+    primaries.answers.some(({ node, sentAt }) => node === master.name && sentAt > since),
+  );
 }
 
 /** Waits for `codes`. Events reach the registry only with their worker's next report. */

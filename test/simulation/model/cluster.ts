@@ -1,7 +1,8 @@
 /** Builds a simulated cluster from a topology: hosts, witnesses, network, clients and checkers. */
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { CoreSettings, Registry, Voter } from '../../../src/core/model/types.js';
-import { Checkers } from '../checks/checkers.js';
+import { Checkers, type Violation } from '../checks/checkers.js';
+import { twoPrimaries } from '../checks/one-primary.js';
 import { Writer } from './clients.js';
 import { type Configuration, canonical } from './configuration.js';
 import { Host, type WorkerClass } from './host.js';
@@ -53,6 +54,8 @@ export class Cluster implements Surroundings {
   #busiestUntil = 0;
   /** A storm has killed and cut off workers at will (faults/storm.ts). */
   hadStorm = false;
+  /** The first time that two nodes would have answered /primary with 200. runs/run.ts reports it. */
+  twoPrimaries: Violation | null = null;
   /** All faults have been healed. */
   healed = false;
   /** Called for every decision of a worker. */
@@ -86,6 +89,9 @@ export class Cluster implements Surroundings {
         if (record.code === 'handed-over')
           this.watcher.handedOver(host.server, this.#servers.get(String(record.details['target'])));
         this.onDecision?.(host, record.code, record);
+      },
+      ran: (host: Host) => {
+        if (!noGuarantees) this.twoPrimaries ??= twoPrimaries(host, this.hosts);
       },
       workerFailed: (host: Host, error: unknown) =>
         this.watcher.violate('X1', `the worker of ${host.name} threw an error: ${errorText(error)}`),

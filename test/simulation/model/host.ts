@@ -37,6 +37,8 @@ export type Mistake =
 
 export interface HostWatcher {
   decided(host: Host, record: ReasonRecord, state: string): void;
+  /** The worker has handled an event. */
+  ran(host: Host): void;
   workerFailed(host: Host, error: unknown): void;
 }
 
@@ -126,6 +128,10 @@ export class Host implements Machine {
     return this.worker === null ? undefined : this.settings.leaseTtlMs;
   }
 
+  get missesReset(): boolean {
+    return this.#sessions?.missesReset === true;
+  }
+
   /** Runs an action in the worker's event loop. A stalled worker runs it when it resumes. */
   run(action: () => void, source: Source = 'socket'): void {
     if (this.worker === null) return;
@@ -135,6 +141,7 @@ export class Host implements Machine {
     }
     try {
       action();
+      this.#watcher.ran(this);
     } catch (error) {
       this.#watcher.workerFailed(this, error);
       this.killWorker();

@@ -95,6 +95,8 @@ export class Connection {
   readonly ends: readonly [Machine, Machine];
   /** The FATAL error that the server sent before it ended the session. */
   fatal: LinkFailure | null = null;
+  /** A reset has ended the connection on the server's side. The client may not know. */
+  wasResetOnServer = false;
   /** For each end, whether its process still holds the socket. */
   readonly open: [boolean, boolean] = [true, true];
   readonly onEnd: [((how: Ending) => void) | null, ((how: Ending) => void) | null] = [null, null];
@@ -196,6 +198,7 @@ export class Connection {
     if (!this.open[side]) return;
     this.open[side] = false;
     this.#queue[side] = [];
+    if (side === 1 && how === 'reset') this.wasResetOnServer = true;
     this.onEnd[side]?.(how);
   }
 

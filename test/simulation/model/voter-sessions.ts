@@ -183,6 +183,11 @@ export class SessionsModel implements VoterSessions {
   /** Every session on a node shows this from its next poll on. A witness does not report it. */
   fenced = false;
 
+  /** Whether the worker still counts on a session that a reset has ended on the server's side. */
+  get missesReset(): boolean {
+    return [...this.#links.values()].some(({ ended, connection }) => !ended && connection.wasResetOnServer);
+  }
+
   /** The cluster state that was last read on this voter. */
   memoryOf(voter: string): { registry: Registry | null } {
     const memory = this.#memories.get(voter) ?? { registry: null };

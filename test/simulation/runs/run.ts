@@ -139,6 +139,8 @@ export function run(options: RunOptions): RunResult {
     // A busy loop or an error in the model fails this seed like any other violation.
     cluster.watcher.violate('X1', error instanceof Error ? error.message : String(error));
   }
+  // This comes last, because two leases are also the first sign of most graver violations.
+  if (cluster.twoPrimaries !== null) cluster.watcher.violations.push(cluster.twoPrimaries);
   return {
     seed,
     topology,
