@@ -17,6 +17,20 @@ const literalRequires = {
   },
 };
 
+/** A file of the dashboard with its imports, as a string literal. The worker serves it from memory. */
+async function forBrowser(file) {
+  const { outputFiles } = await build({
+    absWorkingDir: root,
+    entryPoints: [`src/http/dashboard/browser/${file}`],
+    bundle: true,
+    minify: true,
+    write: false,
+    format: 'esm',
+    logLevel: 'warning',
+  });
+  return JSON.stringify(outputFiles[0].text);
+}
+
 await build({
   absWorkingDir: root,
   entryPoints: { pgkeeper: 'src/cli/pgkeeper.ts' },
@@ -32,6 +46,7 @@ await build({
   legalComments: 'none',
   logLevel: 'warning',
   plugins: [literalRequires],
+  define: { DASHBOARD_SCRIPT: await forBrowser('main.ts'), DASHBOARD_STYLES: await forBrowser('styles.css') },
   external: ['node-pg-migrate', 'pino', 'pg-native'],
   // The bundled CommonJS packages load Node's modules with require.
   banner: {

@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
 import { TestCluster } from '../../testbed/cluster.js';
 import { type Failover, failOver } from '../../testbed/failover.js';
+import { type Listeners, listenersFor } from '../../testbed/listeners.js';
 import { until } from '../../testbed/until.js';
 import { auditWrites, createWritesTable, Writer, writesTable } from '../../testbed/writer.js';
 import { parseDuration } from '../../text/duration.js';
@@ -38,12 +39,17 @@ const writeForMs = 2000;
 
 export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   const plan = planOf(options);
-  const names = Array.from({ length: plan.nodes }, (_, i) => `n${i + 1}`).join(', ');
+  const nodeNames = Array.from({ length: plan.nodes }, (_, i) => `n${i + 1}`);
+  const names = nodeNames.join(', ');
+  const { firstPort } = plan;
+  const serverPorts = firstPort === null ? [] : nodeNames.map((_, i) => firstPort + i);
+  const listeners = options.keep === true ? await listenersFor(nodeNames, serverPorts) : null;
   const progress = new Progress();
   const cluster = new TestCluster({
     ...plan,
     program: process.argv[1] ?? '',
     syncNames: `ANY 1 (${names})`,
+    settingsOf: listeners?.settingsOf ?? {},
     progress: (step) => progress.step(step),
   });
   const release = removeAtExit(cluster);
@@ -56,7 +62,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
       `synchronous_standby_names = 'ANY 1 (${names})', failover time T = ${plan.keepaliveTime} x ${plan.keepaliveCount} for a silent master\n`,
     );
     await show(cluster, progress);
-    if (options.keep === true) await keepRunning(cluster);
+    if (listeners !== null) await keepRunning(cluster, listeners);
     return exitCodes.done;
   } catch (error) {
     throw new CommandFailure(exitCodes.failed, `the demo failed: ${messageOf(error)}`, [cluster.logs(30)]);
@@ -127,16 +133,17 @@ async function watchWriting(writer: Writer, progress: Progress, forMs: number): 
   }
 }
 
-async function keepRunning(cluster: TestCluster): Promise<void> {
+async function keepRunning(cluster: TestCluster, listeners: Listeners): Promise<void> {
   const [first] = cluster.nodes;
   if (first === undefined) return;
   const psql = join(first.server.installation.binDirectory, 'psql');
   const conninfos = cluster.nodes.map(({ server }) => server.conninfo());
   const hosts = cluster.nodes.map(({ server }) => server.host).join(',');
   const ports = cluster.nodes.map(({ server }) => server.port).join(',');
-  print(
-    `\nThe cluster keeps running until Ctrl-C, or: kill ${process.pid}\nConnect to whichever server is master:`,
-  );
+  print(`\nThe cluster keeps running until Ctrl-C, or: kill ${process.pid}`);
+  print('Watch it in a browser. Each node serves the dashboard:');
+  for (const { name } of cluster.nodes) print(`  ${name}: ${listeners.dashboardOf(name)}`);
+  print('Connect to whichever server is master:');
   print(
     `  ${existsSync(psql) ? psql : 'psql'} "host=${hosts} port=${ports} user=postgres dbname=postgres target_session_attrs=read-write"`,
   );

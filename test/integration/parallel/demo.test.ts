@@ -85,6 +85,8 @@ test('the demo', { concurrency: false }, async (suite) => {
       );
       const { stdout } = await promisify(exec)(line, { cwd: '/', env: environment() });
       assert.match(stdout, /would be promoted/);
+      const dashboard = /^ +n2: (http:\/\/127\.0\.0\.1:\d+\/ui)$/m.exec(demo.out())?.[1];
+      assert.match(await (await fetch(`${dashboard}/data`)).text(), /^\{"node":"n2".*"members"/);
       demo.child.kill('SIGINT');
       assert.equal(await demo.ended, 1);
       assert.ok(!existsSync(folderIn(demo.out())));

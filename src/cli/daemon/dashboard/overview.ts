@@ -1,0 +1,132 @@
+/** What the dashboard shows of a poll. It copies chosen fields only, because a poll holds conninfos. Pure. */
+import { streamsFrom } from '../../../core/detection/suspicion.js';
+import { keywordOf, maskConninfo } from '../../../core/formats/conninfo.js';
+import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
+import { parseListenAddress } from '../../../settings/http.js';
+import { formatBytes } from '../../../text/bytes.js';
+import { answered, type ClusterPoll, holdsCommits, type NodePoll } from '../../cluster/cluster-poll.js';
+import type { ClusterStatus, NodeStatus } from '../../cluster/cluster-status.js';
+import { type Forecast, forecastOf } from '../../cluster/forecast.js';
+import { statusOf } from '../../commands/status.js';
+import { healthOf } from './health.js';
+import { withRemedy } from './remedies.js';
+
+/** Eight WAL segments of the default size. The page must not say that all is well beside such a lag. */
+const farBehindBytes = 128 * 1024 * 1024;
+
+export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { readonly cluster: Cluster } {
+  const status = statusOf(poll);
+  const forecast = forecastOf(poll);
+  const isHolding = holdsCommits(poll);
+  // The forecast repeats some warnings of `status`.
+  const further = forecast.warnings.filter((text) => !status.warnings.some((known) => known.includes(text)));
+  const cluster: Cluster = {
+    epoch: status.epoch,
+    master: status.master,
+    votes: status.quorum,
+    sync: syncText(status, isHolding),
+    members: status.nodes.map((node) => memberOf(poll, node)),
+    takeover: takeoverOf(forecast),
+    warnings: [...status.warnings, ...further, ...lagWarnings(status)].map(maskConninfo).map(withRemedy),
+  };
+  return { health: healthOf(status, cluster, isHolding), cluster };
+}
+
+function lagWarnings({ nodes }: ClusterStatus): readonly string[] {
+  return nodes
+    .filter(isFarBehind)
+    .map(
+      ({ name, lag_bytes: lag }) =>
+        `${name} is ${formatBytes(lag)} behind; if the lag keeps growing, check its network, its disk and its long queries`,
+    );
+}
+
+function isFarBehind({ lag_bytes: lag }: NodeStatus): boolean {
+  return lag !== null && lag >= farBehindBytes;
+}
+
+function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHolding: boolean): string {
+  if (isHolding) return 'The master holds back all commits.';
+  if (sync === 'off') return 'Synchronous replication is off: a failover can lose the latest commits.';
+  if (sync === 'degraded') return 'Synchronous replication is degraded: commits wait for no standby.';
+  return `Each commit waits for ${needed < members.length ? `${needed} of ` : ''}${members.join(', ')}.`;
+}
+
+function memberOf(poll: ClusterPoll, node: NodeStatus): Member {
+  const polled = poll.nodes.find(({ voter }) => voter.name === node.name);
+  const upstream = upstreamOf(poll, node.name, polled);
+  const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';
+  const state = lacksWorker ? 'no worker' : node.state;
+  return {
+    name: node.name,
+    role: node.role,
+    level: levelOf(node, poll.registry.master, upstream),
+    state: node.disk === null ? state : `${state}, disk ${node.disk}`,
+    isReachable: node.reachable,
+    address: node.address,
+    upstream,
+    syncState: node.sync_state,
+    lagBytes: node.lag_bytes,
+    timeline: node.timeline,
+    lsn: node.lsn,
+    voteFor: node.lease,
+    dashboard: polled === undefined ? null : dashboardOf(polled),
+  };
+}
+
+function levelOf(node: NodeStatus, master: string | null, upstream: string | null): Level {
+  if (!node.reachable || node.disk !== null) return 'problem';
+  if (node.role === 'witness') return 'ok';
+  if ((node.role === 'master') !== (node.name === master)) return 'problem';
+  if (node.role === 'master') return node.state.startsWith('master:') ? 'ok' : 'warning';
+  return node.state === 'standby:connected' && upstream !== null && !isFarBehind(node) ? 'ok' : 'warning';
+}
+
+/**
+ * Prefers the sender's pg_stat_replication. It also knows a standby that this node cannot reach, or that uses
+ * another address than the registered one.
+ */
+function upstreamOf({ nodes }: ClusterPoll, name: string, polled: NodePoll | undefined): string | null {
+  const own = answered(polled)?.observation;
+  if (own !== undefined && own.walReceiver?.status !== 'streaming') return null;
+  const others = nodes.filter(({ voter }) => voter.kind === 'node' && voter.name !== name);
+  const sender =
+    others.find((node) =>
+      answered(node)?.observation.replication.some((row) => row.name === name && row.state === 'streaming'),
+    ) ?? others.find(({ voter }) => own !== undefined && streamsFrom(own, voter));
+  return sender?.voter.name ?? null;
+}
+
+/** Known only if http_listen is among the server's settings. A flag of the worker does not show there. */
+function dashboardOf(node: NodePoll): string | null {
+  const settings = answered(node)?.keeperSettings;
+  const listen = parseListenAddress(settings?.['http_listen'] ?? '');
+  if (listen === null || node.voter.kind === 'witness') return null;
+  const { conninfo } = node.voter;
+  const registered = keywordOf(conninfo, 'host') || keywordOf(conninfo, 'hostaddr') || '';
+  const host = listen.host === null || ['0.0.0.0', '::'].includes(listen.host) ? registered : listen.host;
+  // On a remote node, a loopback address would lead the browser to its own host.
+  if (!/^[\w.:-]+$/.test(host) || (isLoopback(host) && !isLoopback(registered))) return null;
+  const scheme = settings?.['http_cert_file'] ? 'https' : 'http';
+  return `${scheme}://${host.includes(':') ? `[${host}]` : host}:${listen.port}/ui`;
+}
+
+function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || host.startsWith('127.');
+}
+
+function takeoverOf(forecast: Forecast): Takeover {
+  const { outage } = forecast;
+  return {
+    isMasterAlive: forecast.master_alive,
+    next: forecast.would_promote,
+    why: forecast.why,
+    places: forecast.places.map(({ name, place, reason }) => ({ name, place, reason: maskConninfo(reason) })),
+    blockedBy: forecast.blocked_by,
+    wayOut: forecast.way_out?.split('\n').map(maskConninfo) ?? [],
+    outage: outage && {
+      crashMs: outage.crash_ms + outage.fencing_command_ms,
+      silenceMs: outage.silence_ms + outage.fencing_command_ms,
+    },
+  };
+}

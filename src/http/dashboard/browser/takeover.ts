@@ -1,0 +1,47 @@
+/** Who would take over and why, as `pgkeeper explain` reports it. */
+import type { Takeover } from '../data.js';
+import { h, type View } from './dom.js';
+import { durationText } from './format.js';
+import { icon, panel } from './parts.js';
+
+export function takeover({ isMasterAlive, next, why, places, blockedBy, wayOut, outage }: Takeover): View {
+  return panel(
+    'takeover',
+    isMasterAlive ? 'If the master failed now' : 'Who takes over',
+    null,
+    next === null
+      ? h('p.verdict', {}, icon('problem'), `No node ${isMasterAlive ? 'would' : 'can'} be promoted`)
+      : h('p.verdict', {}, `${next} ${isMasterAlive ? 'would be' : 'is next to be'} promoted`),
+    next !== null && h('p.why', {}, `Why: ${why}.`),
+    places.length === 0
+      ? h('p.why', {}, 'The cluster has no standby.')
+      : blockedBy.map((text) => h('p.why', {}, `Blocked: ${text}.`)),
+    wayOut.map((text) => h('p.remedy', {}, h('b', {}, 'Fix: '), text)),
+    next !== null &&
+      isMasterAlive &&
+      outage !== null &&
+      h(
+        'p.note',
+        {},
+        `Writes resume within ${durationText(outage.crashMs)} after a crash, and ${durationText(outage.silenceMs)} after a host goes silent.`,
+      ),
+    places.length > 0 &&
+      h(
+        'details.ranking',
+        { open: true },
+        h('summary', {}, 'Ranking'),
+        h(
+          'ol',
+          {},
+          places.map(({ name, place, reason }) =>
+            h(
+              'li',
+              { key: name },
+              h('span.rank', {}, String(place ?? '–')),
+              h('span', {}, h('b', {}, name), ' ', h('span.note', {}, reason)),
+            ),
+          ),
+        ),
+      ),
+  );
+}
