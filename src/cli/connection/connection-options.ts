@@ -2,6 +2,7 @@
  * Turns psql's connection flags into a conninfo. As in psql, -d may be a conninfo or URI, whose keywords
  * override the flags. Connecting is left to session.ts, so that --help does not load the driver.
  */
+import { isatty } from 'node:tty';
 import type { Command } from 'commander';
 import {
   conninfoProblem,
@@ -28,13 +29,15 @@ export function addConnectionOptions(command: Command): Command {
     .option('-p, --port <port>', 'server port (PGPORT)')
     .option('-U, --username <user>', 'role to connect as (PGUSER)')
     .option('-d, --dbname <database>', 'database name, or a conninfo string or URI (PGDATABASE)')
-    .option('-W, --password', 'prompt for the password (PGPASSWORD)')
-    .option('-w, --no-password', 'never prompt for a password; the default')
+    .option('-W, --password', 'prompt for the password before connecting (PGPASSWORD)')
+    .option('-w, --no-password', 'never prompt for a password')
     .hook('preAction', async (self) => {
-      if (self.opts()['password'] !== true) return;
-      const { promptForPassword } = await import('../terminal/password-prompt.js');
-      // PGPASSWORD also applies to the sessions to other nodes, and a password in -d still wins.
-      process.env['PGPASSWORD'] = await promptForPassword();
+      const { password } = self.opts<{ password?: boolean }>();
+      // A script without a terminal must fail instead of waiting for input. So must a daemon.
+      const mayPrompt = (isatty(0) || isatty(2)) && self.name() !== 'worker';
+      if (!(password ?? mayPrompt)) return;
+      const { askForPassword } = await import('./ask-password.js');
+      await askForPassword(self, password === true);
     });
 }
 

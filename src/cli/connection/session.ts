@@ -61,7 +61,7 @@ const advice: Partial<Record<FailureKind, string>> = {
   refused: 'Is the server running there, and does it listen on that address (listen_addresses)?',
   timeout: 'The host may be down, or a firewall may drop the packets; connect_timeout sets how long to wait.',
   unreachable: 'Is the host name right, and is there a route to it?',
-  auth: 'Check the user, pg_hba.conf and the password, which is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600).',
+  auth: 'Check the user, pg_hba.conf and the password, which is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600). -W prompts for it.',
   'missing-database': 'Use -d to name the database that holds the registry.',
   'starting-up': 'The server is starting up or shutting down; try again in a moment.',
   protocol: 'Is that the port of a PostgreSQL server?',

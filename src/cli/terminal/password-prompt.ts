@@ -1,4 +1,4 @@
-/** The prompt of -W. Like psql it reads from the terminal without echo, and from stdin if there is none. */
+/** The password prompt. Like psql it reads from the terminal without echo, and from stdin if there is none. */
 import { openSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { ReadStream, WriteStream } from 'node:tty';
@@ -14,16 +14,21 @@ function openTerminal(): { readonly input: ReadStream; readonly output: WriteStr
   }
 }
 
-export async function promptForPassword(): Promise<string> {
+export async function promptForPassword(prompt: string): Promise<string> {
   const terminal = openTerminal();
   const output = terminal?.output ?? process.stderr;
   // Without an output, readline switches the terminal's echo off and shows nothing itself.
   const lines = createInterface({ input: terminal?.input ?? process.stdin, terminal: terminal !== null });
-  output.write('Password: ');
+  output.write(prompt);
   const password = await new Promise<string>((resolve) => {
     lines.once('line', resolve);
     lines.once('close', () => resolve(''));
-    lines.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
+    lines.once('SIGINT', () => {
+      // Switch the echo on again before the signal ends the process.
+      terminal?.input.setRawMode(false);
+      output.write('\n');
+      process.kill(process.pid, 'SIGINT');
+    });
   });
   lines.close();
   output.write('\n');
