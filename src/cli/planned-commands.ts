@@ -7,7 +7,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
   const switchover = program
     .command('switchover')
     .summary('Make a standby the master, without data loss')
-    .description('Make a standby the master, without data loss. Run it on the master.')
+    .description('Make a standby the master, without data loss. Run it on any node.')
     .argument('[target]', 'the standby to promote (default: the best one)');
   addConnectionOptions(switchover)
     .option('--candidate <node>', 'another way to name the target')
@@ -22,7 +22,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .command('pause')
     .summary('Suspend automatic failover')
     .description(
-      'Suspend automatic failover in the whole cluster until "pgkeeper resume". Run it on the master.',
+      'Suspend automatic failover in the whole cluster until "pgkeeper resume". Run it on any node.',
     );
   addConnectionOptions(pause)
     .option('--timeout <duration>', 'how long to wait for a majority to store the pause', '10s')
@@ -34,7 +34,9 @@ export function addPlannedWork(program: Command, finish: Finish): void {
   const resume = program
     .command('resume')
     .summary('Resume automatic failover')
-    .description('End a pause. Run it on the master, or on a standby if there is no master.');
+    .description(
+      'End a pause. Run it on any node. If the master is gone, run it on the standby that should take over.',
+    );
   addConnectionOptions(resume)
     .option(
       '--master-is-down',
@@ -51,7 +53,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .summary('Put a node into maintenance, or take it out')
     .description(
       'Put a node into maintenance, or take it out. A node in maintenance is not promoted, and its ' +
-        'worker does not restart or rejoin its server. Run it on the master.',
+        'worker does not restart or rejoin its server. Run it on any node.',
     )
     .argument('<node>', 'name of the node')
     .argument('<on|off>', 'begin or end the maintenance');
@@ -67,7 +69,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .summary('Set which node is preferred as the next master')
     .description(
       'Set the failover priority of a node, for the whole cluster. Among nodes with the same data, ' +
-        'the highest is promoted. Run it on the master.',
+        'the highest is promoted. Run it on any node.',
     )
     .argument('<node>', 'name of the node')
     .argument('<number|default>', '0 = never promote; default = use its priority setting');

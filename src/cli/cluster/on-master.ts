@@ -1,32 +1,110 @@
 /**
- * For commands that write. On a standby, they report which node is the master, or what to do if there is
- * none.
+ * For commands that write. On a standby, they find the master and run there. If there is none, they say what
+ * to do.
  */
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
+import { queryWithDeadline } from '../../postgres/connect.js';
 import { failureText } from '../connection/failure-text.js';
 import { ownCall } from '../connection/server-owner.js';
-import { type Session, withSession } from '../connection/session.js';
+import {
+  ConnectionFailure,
+  connectTimeoutMs,
+  describeTarget,
+  type Session,
+  withSession,
+} from '../connection/session.js';
+import { sqlFailure } from '../connection/sql-failure.js';
 import { shellWord } from '../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
-import { type ClusterPoll, pollCluster } from './cluster-poll.js';
+import { say } from '../terminal/output.js';
+import { answered, type ClusterPoll, pollCluster } from './cluster-poll.js';
+import { loginOnMaster } from './master-login.js';
+
+type Work<T> = (session: Session) => Promise<T>;
 
 /**
- * The end of the error of pgkeeper.refuse_on_standby. That function knows only what the standby has replayed,
+ * Recognises the error of pgkeeper.refuse_on_standby. That function knows only what the standby has replayed,
  * so the cluster is polled for the current master.
  */
-const refusal = /: this server is a standby$/;
+function isRefusal(error: unknown): boolean {
+  return error instanceof CommandFailure && /: this server is a standby$/.test(error.message);
+}
 
-/** Like withSession, for work that only the master can do. */
-export function onMaster<T>(conninfo: string, run: (session: Session) => Promise<T>): Promise<T> {
+/**
+ * Like withSession, for work that only the master can do. Without a master, `run` gets the standby's session.
+ * If `startsOnStandby` returns true, it gets that session first, and the master's only after a refusal.
+ */
+export function onMaster<T>(conninfo: string, run: Work<T>, startsOnStandby?: Work<boolean>): Promise<T> {
   return withSession(conninfo, async (session) => {
+    const { standby, identifier } = await identityOf(session);
+    if (!standby) return run(session);
+    let refusal: unknown = null;
+    if (await startsOnStandby?.(session)) {
+      try {
+        return await run(session);
+      } catch (error) {
+        if (!isRefusal(error)) throw error;
+        refusal = error;
+      }
+    }
+    const cluster = await pollCluster(session).catch(() => null);
+    const master = cluster?.nodes.find(({ voter }) => voter.name === cluster.registry.master);
+    const seen = answered(master)?.observation;
+    if (cluster === null || master === undefined || seen?.inRecovery !== false) {
+      if (refusal === null) return runOrExplain(session, run, cluster);
+      throw cluster === null ? refusal : notOnStandby(cluster, ownCall().command);
+    }
+    // From this host, a registered address such as localhost may lead to another cluster.
+    if (seen.systemIdentifier !== identifier)
+      throw new CommandFailure(
+        exitCodes.refused,
+        "this server is a standby, and from this host its master's address leads to another cluster",
+        ['Connect to the master with -h or -d, and run the command there.'],
+      );
+    const there = await loginOnMaster(session, master.voter.conninfo).catch((error: unknown) => {
+      throw error instanceof ConnectionFailure ? loginFailure(cluster, error) : error;
+    });
+    say(
+      `${cluster.asked ?? 'this server'} is a standby; going to the master, ${master.voter.name} (${describeTarget(there.conninfo)})`,
+    );
     try {
-      return await run(session);
-    } catch (error) {
-      if (!(error instanceof CommandFailure) || !refusal.test(error.message)) throw error;
-      const cluster = await pollCluster(session).catch(() => null);
-      throw cluster === null ? error : notOnStandby(cluster, ownCall().command);
+      return await run(there);
+    } finally {
+      await there.client.end().catch(() => undefined);
     }
   });
+}
+
+interface Identity {
+  readonly standby: boolean;
+  readonly identifier: string;
+}
+
+async function identityOf({ client, conninfo }: Session): Promise<Identity> {
+  const sql = `select pg_is_in_recovery() as standby, system_identifier::text as identifier
+    from pg_control_system()`;
+  try {
+    return (await queryWithDeadline(client, sql, [], connectTimeoutMs(conninfo))).rows[0] as Identity;
+  } catch (error) {
+    throw sqlFailure(error);
+  }
+}
+
+async function runOrExplain<T>(standby: Session, run: Work<T>, cluster: ClusterPoll | null): Promise<T> {
+  try {
+    return await run(standby);
+  } catch (error) {
+    throw cluster !== null && isRefusal(error) ? notOnStandby(cluster, ownCall().command) : error;
+  }
+}
+
+function loginFailure(cluster: ClusterPoll, failure: ConnectionFailure): CommandFailure {
+  const { exitCode, message, hints } = notOnStandby(cluster, ownCall().command);
+  return new CommandFailure(exitCode, message, [
+    `The login on the master failed: ${failure.message}`,
+    ...failure.hints,
+    ...hints,
+  ]);
 }
 
 export function notOnStandby({ registry, nodes }: ClusterPoll, command: string): CommandFailure {

@@ -84,7 +84,7 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
 
 export async function runResume(options: ResumeOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
-  return onMaster(conninfoOf(options), async (session) => {
+  const resume = async (session: Session): Promise<ExitCode> => {
     const changed = await call(session.client, 'pgkeeper.resume($1)', [options.masterIsDown === true]);
     const until = performance.now() + timeoutMs;
     while (changed && !(await isOver(session))) {
@@ -99,7 +99,16 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
     if (options.json === true) printJson({ paused: false, changed });
     say(changed ? 'the pause is over' : 'the cluster is not paused');
     return exitCodes.done;
-  });
+  };
+  return onMaster(conninfoOf(options), resume, hasReplayedPause);
+}
+
+/**
+ * A standby that has replayed the pause decides itself whether its master is gone. Any other standby would
+ * answer that there is no pause, even if the master has one.
+ */
+function hasReplayedPause({ client }: Session): Promise<boolean> {
+  return call(client, "(select pause <> 'off' from pgkeeper.cluster_plan)");
 }
 
 /**

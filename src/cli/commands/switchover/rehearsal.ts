@@ -14,10 +14,10 @@ import {
   pollCluster,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
+import { onMaster } from '../../cluster/on-master.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import type { ConnectionOptions } from '../../connection/connection-options.js';
 import { conninfoOf } from '../../connection/connection-options.js';
-import { withSession } from '../../connection/session.js';
 import { loadRequestOf } from '../../connection/settings-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson } from '../../terminal/output.js';
@@ -38,13 +38,19 @@ interface Rehearsal {
 }
 
 export async function rehearse(target: string | null, options: SwitchoverOptions): Promise<ExitCode> {
-  const cluster = await withSession(conninfoOf(options), pollCluster);
+  const { cluster, conninfo } = await onMaster(conninfoOf(options), async (session) => ({
+    cluster: await pollCluster(session),
+    conninfo: session.conninfo,
+  }));
   if (cluster === null)
     throw new CommandFailure(exitCodes.refused, 'no node is registered', [
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
   if (target !== null) refuseTarget(cluster.registry, target);
-  const pools = await pollPools(await loadSettings(loadRequestOf(options)));
+  // The master's worker pauses the pools, so the master's settings count.
+  const pools = await pollPools(
+    await loadSettings(loadRequestOf(conninfo === '' ? {} : { dbname: conninfo })),
+  );
   const judged = rehearsalOf(cluster, target);
   const result: Rehearsal = {
     ...judged,

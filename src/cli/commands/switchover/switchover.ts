@@ -46,7 +46,7 @@ export async function runSwitchover(
   if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
   if (options.dryRun === true) return rehearse(target, options);
   const until = performance.now() + timeout.ms;
-  const { id, nodes } = await onMaster(conninfoOf(options), async ({ client }) => {
+  const { id, nodes, master } = await onMaster(conninfoOf(options), async ({ client, conninfo }) => {
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
@@ -55,7 +55,7 @@ export async function runSwitchover(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',
       );
       const whole = nodes.map((node) => ({ ...node, conninfo: wholeConninfo(node.conninfo) }));
-      return { id: Number((asked as { id: string }).id), nodes: whole };
+      return { id: Number((asked as { id: string }).id), nodes: whole, master: conninfo };
     } catch (error) {
       throw sqlFailure(error);
     }
@@ -63,7 +63,7 @@ export async function runSwitchover(
   const stopTelling = tellIfInterrupted(id);
   say(`request ${id}: switchover to ${target ?? 'the best node'}`);
   const others = nodes.map(({ conninfo }) => conninfo);
-  const request = await untilFinished([conninfoOf(options), ...others], id, timeout.ms);
+  const request = await untilFinished([...new Set([master, conninfoOf(options), ...others])], id, timeout.ms);
   stopTelling();
   return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until);
 }
