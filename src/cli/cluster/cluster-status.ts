@@ -33,6 +33,8 @@ export interface NodeStatus {
 }
 
 export interface ClusterStatus {
+  /** pg_keeper.cluster_name of the master, or else of the first node that has one. */
+  readonly cluster_name: string | null;
   readonly epoch: number;
   readonly master: string | null;
   /** The node whose server answered this command. */

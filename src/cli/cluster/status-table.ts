@@ -53,10 +53,11 @@ const pipeColumns: readonly Column[] = [
   ['SINCE', sinceText],
 ];
 
-/** Scripts parse the first line and the table, so both stay as in release 0.2.0. */
+/** Scripts parse the first line and the table, so both stay as in release 0.2.0. A cluster name is appended. */
 export function pipeLines(status: ClusterStatus): readonly string[] {
   return [
-    headline(status, 'no master to be seen'),
+    headline(status, 'no master to be seen') +
+      (status.cluster_name === null ? '' : `   cluster ${status.cluster_name}`),
     '',
     ...layOut(pipeColumns, status.nodes),
     ...status.warnings.map((text) => `! ${text}`),
@@ -113,6 +114,7 @@ export function terminalLines(status: ClusterStatus, width: number): readonly st
   const wrap = (text: string): string => wrapped(text, '  ', width);
   const isAskedListed = status.nodes.some(({ name }) => name === status.asked);
   return [
+    ...(status.cluster_name === null ? [] : [wrap(`cluster ${status.cluster_name}`)]),
     wrap(headline(status, 'no master')),
     wrap(`next master: ${status.would_promote ?? 'none (pgkeeper explain shows why)'}`),
     '',

@@ -10,6 +10,7 @@ import type { Registry } from '../../core/model/types.js';
 import type { KnownNode } from '../../process/known-nodes.js';
 import { parseDuration } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
+import { clusterNameOf } from '../cluster/cluster-name.js';
 import {
   answered,
   type ClusterPoll,
@@ -47,6 +48,7 @@ export function statusOf(cluster: ClusterPoll): ClusterStatus {
   const held = registry.voters.filter(({ name }) => heldVotes.has(name)).length;
   const forecast = forecastOf(cluster);
   return {
+    cluster_name: clusterNameOf(cluster),
     epoch: registry.epoch,
     master: registry.master,
     asked: cluster.asked ?? null,
@@ -155,6 +157,7 @@ export async function runStatus(options: StatusOptions): Promise<ExitCode> {
 }
 
 const emptyStatus: ClusterStatus = {
+  cluster_name: null,
   epoch: 0,
   master: null,
   asked: null,

@@ -261,3 +261,18 @@ test('paused replay gets a warning', () => {
   const { warnings } = statusOf(clusterOf({ n3: { observation: { replayPaused: true } } }));
   assert.match(warnings.join(), /^replay on n3 is paused.*SELECT pg_wal_replay_resume\(\);$/);
 });
+
+test("the cluster name is the master's, or else another node's, and leaves the table in a pipe as it is", () => {
+  const named = (name: string) => ({ poll: { keeperSettings: { cluster_name: name } } });
+  const plain = statusOf(clusterOf());
+  assert.equal(plain.cluster_name, null);
+  assert.equal(statusOf(clusterOf({ n1: { failure: gone }, n3: named('shop') })).cluster_name, 'shop');
+  assert.equal(
+    statusOf(clusterOf({ n1: named('old'), n2: named('shop') }, { master: 'n2' })).cluster_name,
+    'shop',
+  );
+  const status = { ...plain, cluster_name: 'shop' };
+  assert.equal(statusLines(status, 80)[0], 'cluster shop');
+  const [first, ...table] = statusLines(plain);
+  assert.deepEqual(statusLines(status), [`${first}   cluster shop`, ...table]);
+});

@@ -8,6 +8,7 @@ import type { LoadedSettings } from '../../../settings/load.js';
 import { parseConsoles } from '../../../settings/pgbouncer.js';
 import type { SettingName } from '../../../settings/settings.js';
 import { formatDuration } from '../../../text/duration.js';
+import { clusterNamesOf } from '../../cluster/cluster-name.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import type { ServerFacts } from './facts.js';
@@ -17,6 +18,7 @@ export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly Server
     ...timeFindings(cluster),
     ...wishFindings(cluster, facts),
     ...consoleFindings(cluster),
+    ...nameFindings(cluster),
     ...clientFindings(cluster, facts),
   ];
 }
@@ -189,6 +191,21 @@ function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
       'pgbouncer',
       `pg_keeper.pgbouncer differs between the servers: ${list}; after a switchover the new master resumes only the clients of those that it knows`,
       'set the same list in postgresql.conf of every server, then SELECT pg_reload_conf(); or set it only in the environment of every worker',
+    ),
+  ];
+}
+
+function nameFindings(cluster: ClusterPoll): readonly Finding[] {
+  const names = [...clusterNamesOf(cluster)];
+  if (new Set(names.map(([, name]) => name)).size < 2) return [];
+  const list = names.map(([node, name]) => `${node} has ${name === null ? 'none' : `"${name}"`}`).join(', ');
+  return [
+    about(
+      'warning',
+      null,
+      'cluster_name',
+      `pg_keeper.cluster_name differs between the servers: ${list}; monitoring would take them for different clusters`,
+      'set the same pg_keeper.cluster_name in postgresql.conf of every server, then SELECT pg_reload_conf();',
     ),
   ];
 }
