@@ -1,6 +1,7 @@
 // Bundles src/cli/pgkeeper.ts into dist/pgkeeper.js. Each command is a separate chunk, so that the program
 // starts fast. Packages that look for files in their own folder are not bundled, and load from node_modules.
-import { chmodSync, readFileSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
@@ -54,3 +55,4 @@ await build({
   },
 });
 chmodSync(`${root}/dist/pgkeeper.js`, 0o755);
+writeFileSync(`${root}/dist/pgkeeper.1`, execFileSync(process.execPath, [`${root}/dist/pgkeeper.js`, 'man']));

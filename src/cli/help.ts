@@ -1,14 +1,17 @@
-/** The layout of the help, the commands `help` and `version`, and pointers for users of other tools. */
-import type { Command } from 'commander';
+/** The layout of the help, the commands that describe the program, and pointers for users of other tools. */
+import { Argument, type Command } from 'commander';
 import { print } from './terminal/output.js';
 import { programVersion } from './terminal/version.js';
 
-const overviewFooter = `
-Examples:
+const examples = `\
   pgkeeper status -h db1 -U pgkeeper -d postgres
   pgkeeper events --follow
   pgkeeper switchover n2 --dry-run
-  pgkeeper clone --from "host=db1 user=pgkeeper" -D /data --name n4 --register
+  pgkeeper clone --from "host=db1 user=pgkeeper" -D /data --name n4 --register`;
+
+const overviewFooter = `
+Examples:
+${examples}
 
 Connect as with psql: -h, -p, -U, -d, the PG* variables and ~/.pgpass.
 Run "pgkeeper COMMAND --help" for the options of a command.`;
@@ -48,6 +51,32 @@ export function addVersion(program: Command): void {
     .command('version')
     .description('Show the version')
     .action(() => print(programVersion()));
+}
+
+export function addCompletion(program: Command): void {
+  program
+    .command('completion')
+    .summary('Print a completion script for bash, zsh or fish')
+    .description(
+      'Print a script that completes commands and options. In bash or zsh, load it with ' +
+        '"source <(pgkeeper completion SHELL)", and in fish with "pgkeeper completion fish | source".',
+    )
+    .addArgument(new Argument('<shell>', 'the shell').choices(['bash', 'zsh', 'fish']))
+    .action(async (shell: 'bash' | 'zsh' | 'fish') => {
+      const { completionScript } = await import('./commands/reference/completion.js');
+      print(completionScript(shell, program));
+    });
+}
+
+export function addMan(program: Command): void {
+  program
+    .command('man')
+    .summary('Print the source of the man page')
+    .description('Print the source of the man page. To read it, run "pgkeeper man | man -l -".')
+    .action(async () => {
+      const { manPage } = await import('./commands/reference/man-page.js');
+      print(manPage(program, examples));
+    });
 }
 
 const useStatus = 'To see the nodes and their roles, use "pgkeeper status".';

@@ -3,10 +3,10 @@
  * command runs, which keeps startup fast.
  */
 
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { addConnectionOptions } from './connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
-import { addHelp, addVersion, configureHelp } from './help.js';
+import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addClone, addRejoin } from './standby-commands.js';
 import type { Finish } from './terminal/exit-codes.js';
@@ -26,6 +26,7 @@ export function createProgram(finish: Finish): Command {
 function addCommands(program: Command, finish: Finish): void {
   program.commandsGroup('Inspect the cluster:');
   addStatus(program, finish);
+  addRole(program, finish);
   addCheck(program, finish);
   addExplain(program, finish);
   addHistory(program, finish);
@@ -52,6 +53,8 @@ function addCommands(program: Command, finish: Finish): void {
 
   program.commandsGroup('Other:');
   addDemo(program, finish);
+  addCompletion(program);
+  addMan(program);
   addVersion(program);
   addHelp(program);
 }
@@ -115,6 +118,29 @@ function addStatus(program: Command, finish: Finish): void {
     });
 }
 
+function addRole(program: Command, finish: Finish): void {
+  const command = program
+    .command('role')
+    .summary('Print the role of one node, for scripts')
+    .description(
+      'Print the role of the connected node: master, standby, fenced or unknown. A node is master only ' +
+        'while it holds the lease and acknowledges commits.',
+    );
+  addConnectionOptions(command)
+    .addOption(
+      new Option('--is <role>', 'exit with 0 if the node has this role, and otherwise with 1').choices([
+        'master',
+        'standby',
+      ]),
+    )
+    .option('--timeout <duration>', 'how long the answer may take', '5s')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runRole } = await import('./commands/role.js');
+      finish(await runRole(options));
+    });
+}
+
 function addMigrate(program: Command, finish: Finish): void {
   const command = program
     .command('migrate')
@@ -144,7 +170,9 @@ function addNodes(program: Command, finish: Finish): void {
   const add = program
     .command('add-node')
     .summary('Register a node')
-    .description('Register a node. Run it on the master. Register the master first, then each standby.')
+    .description(
+      'Register a node. Register the master first, on the master. For each standby, run it on any node.',
+    )
     .argument('<name>', 'name of the node: the application_name in its primary_conninfo')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
@@ -154,7 +182,7 @@ function addNodes(program: Command, finish: Finish): void {
   const remove = program
     .command('del-node')
     .summary('Remove a node from the registry')
-    .description("Remove a node from the registry. Run it on the master. The node's server keeps running.")
+    .description("Remove a node from the registry. Run it on any node. The node's server keeps running.")
     .argument('[name]', 'name of the node')
     .option('--seqno <number>', 'select the node by its seqno instead');
   addWaitOptions(remove).action(async (name: string | undefined, options) => {
@@ -169,7 +197,7 @@ function addWitnesses(program: Command, finish: Finish): void {
     .summary('Register a witness: a server that only votes')
     .description(
       'Register a witness: a PostgreSQL server outside the cluster that votes and has none of its ' +
-        'data. Run it on the master.',
+        'data. Run it on any node.',
     )
     .argument('<name>', 'name of the witness; no node may have the same')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
@@ -180,7 +208,7 @@ function addWitnesses(program: Command, finish: Finish): void {
   const remove = program
     .command('del-witness')
     .summary('Remove a witness from the registry')
-    .description('Remove a witness from the registry. Run it on the master.')
+    .description('Remove a witness from the registry. Run it on any node.')
     .argument('<name>', 'name of the witness');
   addWaitOptions(remove).action(async (name: string, options) => {
     const { runDelWitness } = await import('./commands/nodes.js');
@@ -283,6 +311,23 @@ function addUri(program: Command, finish: Finish): void {
         'master.',
     );
   addConnectionOptions(command)
+    .option('--client-user <user>', 'role in the URI (default: the one that this command connects as)')
+    .option(
+      '--client-dbname <database>',
+      'database in the URI (default: the one that this command connects to)',
+    )
+    .addOption(
+      new Option('--reads', 'prefer a standby; short for --target-session-attrs prefer-standby').conflicts(
+        'targetSessionAttrs',
+      ),
+    )
+    .addOption(
+      new Option('--target-session-attrs <kind>', 'the kind of server to connect to')
+        .choices(['read-write', 'primary', 'prefer-standby', 'standby', 'read-only', 'any'])
+        .default('read-write'),
+    )
+    .option('--connect-timeout <duration>', 'how long a client tries one node before the next')
+    .option('--jdbc', 'print a URL for the PostgreSQL JDBC driver')
     .option('--with-password', 'include the password that this command connected with')
     .option('--json', 'print JSON')
     .action(async (options) => {

@@ -62,7 +62,7 @@ export interface Stranger {
 type AskedNode = Omit<Stranger, 'removedAt'>;
 
 /** The timeout for one server. All servers are polled in parallel. */
-const serverPollDeadlineMs = 2000;
+export const serverPollDeadlineMs = 2000;
 
 /** Polls a server through its registered conninfo. Returns failures instead of throwing. */
 async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered | Silent> {

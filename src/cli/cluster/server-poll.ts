@@ -107,7 +107,7 @@ interface DetailsRow {
 }
 
 /** 'pgk STATE NAME', on a witness 'pgkw CLUSTER NAME', as voter-sessions.ts writes it. */
-function workerOf(applicationName: string): { readonly node: string; readonly state: string } | null {
+export function workerOf(applicationName: string): { readonly node: string; readonly state: string } | null {
   const [, state, node] = /^pgkw? (\S+) (.+)$/s.exec(applicationName) ?? [];
   return state === undefined || node === undefined ? null : { node, state };
 }

@@ -3,27 +3,53 @@ import { parseConninfo } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/connect.js';
 import { passwordIn, resolveKeywords, withoutService } from '../../postgres/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../../postgres/node-address.js';
+import { parseDuration } from '../../text/duration.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { type Session, withSession } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, printJson } from '../terminal/output.js';
+import { print, printJson, say } from '../terminal/output.js';
+import {
+  jdbcUrl,
+  libpqUri,
+  type Place,
+  type SessionAttrs,
+  type UriParts,
+  unknownToJdbc,
+} from './uri-formats.js';
 
 export interface UriOptions extends ConnectionOptions {
   readonly json?: boolean;
   readonly withPassword?: boolean;
+  readonly clientUser?: string;
+  readonly clientDbname?: string;
+  readonly reads?: boolean;
+  readonly targetSessionAttrs: SessionAttrs;
+  readonly connectTimeout?: string;
+  readonly jdbc?: boolean;
 }
 
 export async function runUri(options: UriOptions): Promise<ExitCode> {
-  const uri = await withSession(conninfoOf(options), (session) => uriFor(session, options));
+  if (options.clientUser === '' || options.clientDbname === '')
+    throw new CommandFailure(exitCodes.usage, '--client-user and --client-dbname must not be empty');
+  const timeout = options.connectTimeout === undefined ? null : secondsOf(options.connectTimeout);
+  const parts = await withSession(conninfoOf(options), (session) => partsFor(session, options, timeout));
+  const uri = options.jdbc === true ? jdbcUrl(parts) : libpqUri(parts);
+  const leftOut = options.jdbc === true ? unknownToJdbc(parts) : [];
+  if (leftOut.length > 0)
+    say(`warning: the URL lacks ${leftOut.join(', ')}; configure the JDBC driver for that`);
   if (options.json === true) printJson({ uri });
   else print(uri);
   return exitCodes.done;
 }
 
-interface Place {
-  readonly host: string;
-  readonly port: string;
+function secondsOf(text: string): number {
+  const parsed = parseDuration(text);
+  if (parsed.kind === 'problem')
+    throw new CommandFailure(exitCodes.usage, `--connect-timeout: ${parsed.message}`);
+  if (parsed.ms < 1000 || parsed.ms % 1000 !== 0)
+    throw new CommandFailure(exitCodes.usage, '--connect-timeout: give whole seconds, 1s or more');
+  return parsed.ms / 1000;
 }
 
 const securityKeywords = [
@@ -38,19 +64,39 @@ const securityKeywords = [
   'require_auth',
 ] as const;
 
-/** Takes the addresses from the registry, and the user, database and TLS options from this session. */
-async function uriFor(session: Session, options: UriOptions): Promise<string> {
-  const places = await placesOf(session);
+/** These belong to the login of one role. */
+const loginKeywords: ReadonlySet<string> = new Set(['sslcert', 'sslkey', 'require_auth']);
+
+/** Takes the addresses from the registry. The user, database and TLS options default to this session's. */
+async function partsFor(
+  session: Session,
+  options: UriOptions,
+  timeoutSeconds: number | null,
+): Promise<UriParts> {
   const target = targetOf(session.conninfo);
+  const user = options.clientUser ?? target.user;
+  if (options.withPassword === true && user !== target.user)
+    throw new CommandFailure(
+      exitCodes.usage,
+      `--with-password: this command knows only the password of "${target.user}", not that of "${user}"`,
+      ['Leave out --with-password, and give the client its password separately.'],
+    );
   const keywords = keywordsOf(withoutService(session.conninfo));
-  const kept = securityKeywords.flatMap((name) => {
+  const security = securityKeywords.flatMap((name) => {
     const value = keywords.get(name);
-    return value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`];
+    return value === undefined || (user !== target.user && loginKeywords.has(name))
+      ? []
+      : [[name, value] as const];
   });
-  const query = [...kept, 'target_session_attrs=read-write'].join('&');
-  const password = options.withPassword === true ? `:${encodeURIComponent(passwordOf(session))}` : '';
-  const user = `${encodeURIComponent(target.user)}${password}@`;
-  return `postgresql://${user}${places.map(placeText).join(',')}/${encodeURIComponent(target.database)}?${query}`;
+  return {
+    places: await placesOf(session),
+    user,
+    password: options.withPassword === true ? passwordOf(session) : null,
+    database: options.clientDbname ?? target.database,
+    security,
+    attrs: options.reads === true ? 'prefer-standby' : options.targetSessionAttrs,
+    timeoutSeconds,
+  };
 }
 
 function passwordOf({ conninfo }: Session): string {
@@ -87,8 +133,4 @@ async function placesOf({ client }: Session): Promise<readonly Place[]> {
 function keywordsOf(conninfo: string): ReadonlyMap<string, string> {
   const parsed = parseConninfo(conninfo);
   return parsed.kind === 'parsed' ? parsed.keywords : new Map();
-}
-
-function placeText({ host, port }: Place): string {
-  return `${host.includes(':') ? `[${host}]` : encodeURIComponent(host)}:${port}`;
 }

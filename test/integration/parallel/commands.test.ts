@@ -1,6 +1,8 @@
 /** The commands, run against a real cluster of three servers with their workers. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { keeperRole, TestCluster } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
@@ -11,6 +13,7 @@ import { failed, parsed } from '../../support/outcomes.js';
 import { preparedServers } from '../../support/prepared-servers.js';
 
 interface StatusJson {
+  readonly cluster_name: string | null;
   readonly epoch: number;
   readonly master: string;
   readonly sync: string;
@@ -186,10 +189,99 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     assert.match(asked.uri, /^postgresql:\/\/pgkeeper:s%20p%26@/);
   });
 
-  test('del-node and add-node wait until the vote has changed, and events --follow sees both', async () => {
+  test('uri takes a user, a database, reads and a timeout, and psql accepts the result', async () => {
+    const flags = ['--client-user', 'postgres', '--client-dbname', 'template1', '--connect-timeout', '3s'];
+    const uri = async (...more: string[]) =>
+      parsed<{ uri: string }>(await pgkeeper(['uri', '--json', ...flags, ...more, ...at('n1')])).uri;
+    const sql = 'select current_user, current_database(), pg_is_in_recovery()';
+    const psql = (target: string) =>
+      execFileSync(join(installation.binDirectory, 'psql'), ['-XAtc', sql, target], { encoding: 'utf8' });
+    assert.equal(psql(await uri()), 'postgres|template1|f\n');
+    assert.equal(psql(await uri('--reads')), 'postgres|template1|t\n');
+    assert.match(
+      await uri('--jdbc', '--target-session-attrs', 'standby'),
+      /^jdbc:postgresql:\/\/[^/]+\/template1\?user=postgres&targetServerType=secondary&connectTimeout=3$/,
+    );
+    const other = await pgkeeper(['uri', '--with-password', ...flags, ...at('n1')], { PGPASSWORD: 'hush' });
+    failed(other, 2, /knows only the password of "pgkeeper"/);
+    assert.equal(other.out, '');
+  });
+
+  test('role names the master and the standbys, and --is gives the exit code', async () => {
+    const role = async (on: string, ...flags: string[]) => {
+      const { code, out } = await pgkeeper(['role', ...flags, ...at(on)]);
+      return `${code} ${out.trim()}`;
+    };
+    assert.equal(await role('n1', '--is', 'master'), '0 master');
+    assert.equal(await role('n1', '--is', 'standby'), '1 master');
+    assert.equal(await role('n2', '--is', 'master'), '1 standby');
+    assert.equal(await role('n2', '--is', 'standby'), '0 standby');
+    assert.equal(await role('n1', '--json'), '0 {"role":"master","node":"n1","reason":null}');
+  });
+
+  test('status shows cluster_name, and check warns while the nodes differ in it', async () => {
+    const named = async () =>
+      parsed<StatusJson>(await pgkeeper(['status', '--json', ...at('n2')])).cluster_name;
+    const isWarned = async () => /cluster_name\s+differs/.test((await pgkeeper(['check', ...at('n2')])).out);
+    assert.equal(await named(), null);
+    await server('n1').changeSettings({ 'pg_keeper.cluster_name': 'shop' });
+    await until('status shows the name', async () => (await named()) === 'shop');
+    assert.ok(await isWarned());
+    for (const name of ['n2', 'n3']) await server(name).changeSettings({ 'pg_keeper.cluster_name': 'shop' });
+    await until('the warning is gone', async () => !(await isWarned()));
+  });
+
+  test("a command uses the registered conninfo only for an operator who could take the workers' role", async () => {
+    await server('n1').query(`create role dba superuser login;
+      create role reader login in role pg_read_all_data, pg_monitor;
+      grant execute on all functions in schema pgkeeper to reader`);
+    await until('n2 has the roles', async () => {
+      return (await server('n2').query("select from pg_roles where rolname = 'reader'")).length > 0;
+    });
+    const socket = [
+      '-h',
+      dirname(server('n2').dataDirectory),
+      '-p',
+      String(server('n2').port),
+      '-d',
+      'postgres',
+    ];
+    const setPriority = (user: string, value: string) =>
+      pgkeeper(['priority', 'n3', value, ...socket, '-U', user], { PGPASSWORD: 'hush' });
+    const stored = () =>
+      server('n1').query('select priority from pgkeeper.node_plan where priority is not null');
+    failed(
+      await setPriority('reader', '7'),
+      1,
+      /the master, n1 \(.* as user "reader"[\s\S]*permission denied/,
+    );
+    const path = join(server('n1').dataDirectory, 'pg_hba.conf');
+    const rules = readFileSync(path, 'utf8');
+    const useRules = async (text: string) => {
+      writeFileSync(path, text);
+      await server('n1').query('select pg_reload_conf()');
+    };
+    await useRules(`host all dba,reader all reject\n${rules}`);
+    try {
+      const refused = await setPriority('reader', '7');
+      failed(refused, 4, /run this on the master, which is "n1"[\s\S]*login on the master failed/);
+      assert.deepEqual(await stored(), []);
+      const done = await setPriority('dba', '7');
+      assert.equal(done.code, 0, done.err);
+      assert.match(done.err, /^n2 is a standby; going to the master, n1 \(.* as user "pgkeeper"/);
+      assert.doesNotMatch(refused.err + done.err, /hush/);
+      assert.deepEqual(await stored(), [{ priority: 7 }]);
+    } finally {
+      await useRules(rules);
+    }
+    assert.match((await setPriority('dba', 'default')).err, /as user "dba"/);
+    assert.deepEqual(await stored(), []);
+  });
+
+  test('del-node and add-node, run on standbys, wait until the vote has changed, and events --follow sees both', async () => {
     const following = start(['events', '--follow', '--json', '--limit', '1', ...at('n1')]);
     await until('the first event is shown', () => following.out().includes('\n'));
-    const removed = await pgkeeper(['del-node', 'n3', ...at('n1')]);
+    const removed = await pgkeeper(['del-node', 'n3', ...at('n2')]);
     assert.equal(removed.code, 0, removed.err);
     assert.match(removed.err, /n3 is removed .* any more\nwarning: two nodes .* add-witness/);
     assert.deepEqual(parsed<StatusJson>(await pgkeeper(['status', '--json', ...at('n2')])).quorum.voters, 2);
@@ -204,7 +296,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       server('n3').conninfo(keeperRole),
       '--timeout',
       '30s',
-      ...at('n1'),
+      ...at('n3'),
     ]);
     assert.equal(added.code, 0, added.err);
     assert.match(added.err, /n3 is registered and has a vote/);
@@ -253,7 +345,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       /registered already[\s\S]*UPDATE pgkeeper\.node_info SET conninfo = '\.\.\.' WHERE name = 'n3'/,
     );
     failed(await add('it\'s "n4"', n3), 4, /streams as "n3", not as "it's "n4""/);
-    failed(await add('n4', n3, 'n2'), 4, /run this on the master, which is "n1"/);
+    failed(await add('n4', n3, 'n2'), 4, /going to the master, n1 [\s\S]*streams as "n3"/);
     failed(await add('n4', 'host=127.0.0.1 port=1'), 3, /does not answer: Connection refused/);
     failed(await pgkeeper(['del-node', 'n1', ...at('n1')]), 4, /is the master and cannot be removed/);
     failed(await pgkeeper(['del-node', '--seqno', '999', ...at('n1')]), 2, /seqno 999/);
@@ -287,9 +379,18 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       ['failover n2 --yes', 'n1', 4, /n1 is master of epoch[\s\S]*: pgkeeper switchover n2/],
       ['maintenance n1 on', 'n1', 4, /is the master[\s\S]*: pgkeeper switchover/],
       ['priority n2 9999999', 'n1', 2, /priority: 9999999 is out of range[\s\S]*default: the setting/],
-      ...['del-node n3', 'del-witness w', 'switchover', 'pause', 'maintenance n3 on', 'priority n3 1'].map(
-        (line) => [line, 'n2', 4, /run this on the master, which is "n1"/] as const,
+      ...[
+        'del-node nobody',
+        'switchover nobody',
+        'switchover nobody --dry-run',
+        'maintenance nobody on',
+        'priority nobody 1',
+      ].map(
+        (line) =>
+          [line, 'n2', 2, /going to the master, n1 [\s\S]*no node is registered as "?nobody/] as const,
       ),
+      ['del-witness w', 'n2', 2, /going to the master, n1 [\s\S]*no witness is registered as w/],
+      ['add-witness n2 host=127.0.0.1', 'n3', 4, /going to the master, n1 [\s\S]*registered already/],
       [`worker -D ${server('n2').dataDirectory}`, 'n2', 4, /another worker runs for/],
     ];
     for (const [line, on, code, message] of cases) {
@@ -363,6 +464,9 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
         ['n3', 'standby', true],
       ],
     );
+    failed(await pgkeeper(['pause', ...at('n3')]), 4, /no master is reachable .*: the last master, n1/);
+    failed(await pgkeeper(['role', '--is', 'master', ...at('n1')]), 1, /is unknown: cannot connect/);
+    failed(await pgkeeper(['role', ...at('n1')]), 3, /cannot connect/);
     const { out } = await pgkeeper(['explain', ...at('n3')]);
     assert.match(out, /No\s+node\s+can\s+be\s+promoted/);
     assert.match(out, /no majority: 1 of 3/);

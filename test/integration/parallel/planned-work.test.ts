@@ -49,9 +49,9 @@ describe('planned work on three servers', { concurrency: false }, () => {
       assert.match(outcome.err, text, args.join(' '));
       assert.equal(outcome.code, code, args.join(' '));
     }
-    const onStandby = await run(standby, 'pause');
+    const onStandby = await run(standby, 'maintenance', master.name, 'on');
     assert.equal(onStandby.code, 4);
-    assert.match(onStandby.err, new RegExp(`run this on the master, which is "${master.name}"`));
+    assert.match(onStandby.err, new RegExp(`going to the master, ${master.name} [\\s\\S]*is the master`));
     await assert.rejects(
       master.server.query('select pgkeeper.failover($1)', [master.name]),
       /is the master already, and takes writes/,
@@ -90,6 +90,34 @@ describe('planned work on three servers', { concurrency: false }, () => {
       await three.assertNothingLost(target);
     },
   );
+
+  step('pause, resume, maintenance and switchover work from a standby, and role follows', async () => {
+    const master = await three.master();
+    await three.untilAllVote(master.name);
+    const [target, other] = standbysOf(master);
+    assert.ok(target !== undefined && other !== undefined);
+    const through = async (node: TestNode, line: string, result: RegExp) => {
+      const { code, out, err } = await run(node, ...line.split(' '));
+      assert.equal(code, 0, `${line}: ${out}${err}`);
+      assert.ok(err.startsWith(`${node.name} is a standby; going to the master, ${master.name} `), err);
+      assert.match(out + err, result);
+    };
+    await through(other, 'pause', /the cluster is paused/);
+    await through(other, 'resume', /the pause is over/);
+    await other.server.query('select pg_wal_replay_pause()');
+    await through(target, 'pause', /the cluster is paused/);
+    // This standby has not replayed the pause.
+    await through(other, 'resume', /the pause is over/);
+    await other.server.query('select pg_wal_replay_resume()');
+    await through(other, `maintenance ${other.name} on`, /is in maintenance/);
+    await through(other, `maintenance ${other.name} off`, /is not in maintenance/);
+    await through(other, `switchover ${target.name} --dry-run`, /would hand over/);
+    await through(target, `switchover ${target.name}`, /is back as a standby/);
+    await three.cluster.untilSettled(target.name);
+    assert.equal((await run(target, 'role', '--is', 'master')).code, 0);
+    assert.equal((await run(master, 'role', '--is', 'master')).code, 1);
+    await three.assertNothingLost(target);
+  });
 
   step(
     'an interrupted switchover command says that the request keeps running, and the request completes',
@@ -223,6 +251,11 @@ describe('planned work on three servers', { concurrency: false }, () => {
     await delay(2 * failoverTimeMs);
     const [role] = await master.server.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
     assert.equal(role?.standby, false, 'the master was not fenced');
+    const doubted = await run(master, 'role', '--is', 'master');
+    assert.deepEqual([doubted.code, doubted.out], [1, 'unknown\n'], 'without its lease it is not master');
+    const late = await run(standbysOf(master)[0] ?? master, 'role', '--is', 'standby', '--timeout', '300ms');
+    assert.equal(late.code, 1);
+    assert.match(late.err, /no answer within 300ms/);
     for (const standby of standbysOf(master)) {
       standby.server.thaw();
       standby.worker.thaw();

@@ -1,0 +1,45 @@
+/** `pgkeeper role`: the role of one node, for scripts that move addresses. */
+import { maskConninfo } from '../../core/formats/conninfo.js';
+import { messageOf } from '../../text/error-text.js';
+import type { NodeRole } from '../cluster/node-role.js';
+import { pollRole } from '../cluster/role-poll.js';
+import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import { withSession } from '../connection/session.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { print, printJson, say } from '../terminal/output.js';
+import { timeoutOf } from './nodes.js';
+
+export interface RoleOptions extends ConnectionOptions {
+  readonly is?: 'master' | 'standby';
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+export async function runRole(options: RoleOptions): Promise<ExitCode> {
+  const conninfo = conninfoOf(options);
+  const found = await roleInTime(conninfo, options).catch((error: unknown): NodeRole => {
+    const isUsage = error instanceof CommandFailure && error.exitCode === exitCodes.usage;
+    if (options.is === undefined || isUsage) throw error;
+    return { role: 'unknown', node: null, reason: maskConninfo(messageOf(error)) };
+  });
+  if (options.json === true) printJson(found);
+  else print(found.role);
+  if (found.reason !== null) say(`the role of ${found.node ?? 'this server'} is unknown: ${found.reason}`);
+  return options.is === undefined || options.is === found.role ? exitCodes.done : exitCodes.failed;
+}
+
+async function roleInTime(conninfo: string, options: RoleOptions): Promise<NodeRole> {
+  const timeoutMs = timeoutOf(options);
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_, reject) => {
+    const failure = new CommandFailure(exitCodes.timeout, `no answer within ${options.timeout}`, [
+      'pgkeeper status shows which servers answer; --timeout allows more time.',
+    ]);
+    timer = setTimeout(() => reject(failure), timeoutMs);
+  });
+  try {
+    return await Promise.race([withSession(conninfo, pollRole), late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

@@ -1,0 +1,49 @@
+/** The two forms of `pgkeeper uri`, and its invalid options. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { jdbcUrl, libpqUri, type UriParts, unknownToJdbc } from '../../../src/cli/commands/uri-formats.js';
+import { pgkeeper } from '../../support/command-line.js';
+import { failed } from '../../support/outcomes.js';
+
+const parts: UriParts = {
+  places: [
+    { host: 'db1', port: '5432' },
+    { host: '::1', port: '5433' },
+  ],
+  user: 'a@b',
+  password: 'p&+',
+  database: 'my shop',
+  security: [
+    ['sslmode', 'verify-full'],
+    ['sslkey', '/k'],
+  ],
+  attrs: 'prefer-standby',
+  timeoutSeconds: 3,
+};
+
+test('both forms escape every value', () => {
+  assert.equal(
+    libpqUri(parts),
+    'postgresql://a%40b:p%26%2B@db1:5432,[::1]:5433/my%20shop?sslmode=verify-full&sslkey=%2Fk&target_session_attrs=prefer-standby&connect_timeout=3',
+  );
+  assert.equal(
+    jdbcUrl(parts),
+    'jdbc:postgresql://db1:5432,[::1]:5433/my%20shop?user=a%40b&password=p%26%2B&sslmode=verify-full&targetServerType=preferSecondary&connectTimeout=3',
+  );
+});
+
+test('the JDBC form reports what it cannot express', () => {
+  assert.deepEqual(unknownToJdbc(parts), ['sslkey']);
+  assert.throws(() => jdbcUrl({ ...parts, places: [{ host: '/tmp', port: '5432' }] }), /JDBC needs TCP/);
+});
+
+test('invalid options are usage errors', async () => {
+  const cases: readonly (readonly [readonly string[], RegExp])[] = [
+    [['--connect-timeout', '1500ms'], /whole seconds/],
+    [['--client-user', ''], /must not be empty/],
+    [['--target-session-attrs', 'replica'], /Allowed choices/],
+    [['--reads', '--target-session-attrs', 'any'], /cannot be used with/],
+  ];
+  // The invalid port keeps the command from connecting anywhere.
+  for (const [flags, message] of cases) failed(await pgkeeper(['uri', ...flags, '-p', 'none']), 2, message);
+});
