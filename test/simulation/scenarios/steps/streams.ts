@@ -29,9 +29,11 @@ export function writeOnce(server: Server): Commit {
 
 /** Ends the sessions on the voter's side only. */
 export function endSessionsOf(worker: string, server: Server): void {
-  for (const session of [...server.sessions])
-    if (session.kind === 'worker' && session.owner === worker)
-      server.endSession(session, 'cut', 'ended by the voter');
+  for (const session of [...server.sessions]) {
+    if (session.kind !== 'worker' || session.owner !== worker) continue;
+    session.connection.wasResetOnServer = true;
+    server.endSession(session, 'cut', 'ended by the voter');
+  }
 }
 
 /** Resets the connection of the server's WAL receiver. */
