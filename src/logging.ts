@@ -1,31 +1,67 @@
-/** Sets up pino: JSON on stdout, readable lines on a terminal. Reasons are logged here and nowhere else. */
+/** Sets up pino: JSON or readable lines on stdout. Reasons are logged here and nowhere else. */
+import { fstatSync } from 'node:fs';
 import pino, { type Logger } from 'pino';
 import { isWarning, type ReasonRecord, sentence } from './core/model/reasons.js';
 import type { DecisionLog } from './ports.js';
 
 export type { Logger };
 
-/** One readable line with time, level and message. Only the JSON format has the details. */
-function prettyLine(json: string): string {
-  const { time, level, node, msg, error } = JSON.parse(json) as {
-    time: number;
-    level: number;
-    node?: string;
-    msg?: string;
-    error?: string;
-  };
-  const at = new Date(time).toISOString().slice(11, 23);
-  const mark = level >= 50 ? 'ERROR' : level >= 40 ? 'WARN ' : 'INFO ';
-  return `${at} ${mark} ${node ?? ''}: ${msg ?? ''}${error === undefined ? '' : ` (${error})`}\n`;
+/** The layout of a log line. Only `json` has the details. */
+export type LineStyle = 'json' | 'terminal' | 'text' | 'journal';
+
+interface Entry {
+  readonly time: number;
+  readonly level: number;
+  readonly node?: string;
+  readonly msg?: string;
+  readonly error?: string;
+  readonly reason?: string;
 }
 
+/** By pino's level. journald takes a line's priority from a prefix such as `<4>`. */
+const syslogPriorities: Readonly<Record<number, number>> = { 10: 7, 20: 7, 30: 6, 40: 4, 50: 3, 60: 2 };
+
+/** The style that a value of log_format means for this process's standard output. */
+export function lineStyleOf(format: string): LineStyle {
+  if (format === 'json') return 'json';
+  if (format === 'text') return writesToJournal() ? 'journal' : 'text';
+  return process.stdout.isTTY === true ? 'terminal' : 'json';
+}
+
+/** JOURNAL_STREAM is inherited by processes whose output goes elsewhere, so compare it with the real output. */
+function writesToJournal(): boolean {
+  const stream = process.env['JOURNAL_STREAM'];
+  if (stream === undefined) return false;
+  const { dev, ino } = fstatSync(1, { bigint: true });
+  return stream === `${dev}:${ino}`;
+}
+
+function lineOf(json: string, style: LineStyle): string {
+  if (style === 'json') return json;
+  const { time, level, node, msg, error, reason } = JSON.parse(json) as Entry;
+  const levelName = (pino.levels.labels[level] ?? '').toUpperCase().padEnd(5);
+  const text = `${levelName} ${node ?? ''}: ${msg ?? ''}${error === undefined ? '' : ` (${error})`}`;
+  const at = new Date(time).toISOString();
+  if (style === 'terminal') return `${at.slice(11, 23)} ${text.split('\n').map(escaped).join('\n')}\n`;
+  const prefix = style === 'journal' ? `<${syslogPriorities[level]}>` : `${at} `;
+  return `${prefix}${escaped(text)}${reason === undefined ? '' : ` [${reason}]`}\n`;
+}
+
+/** Messages quote servers and hooks. Their control characters must not start a line or steer a terminal. */
+function escaped(text: string): string {
+  return text.replace(/\p{Cc}/gu, (char) =>
+    char === '\n' ? '\\n' : `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+/** `style` is asked for each line, so that the log follows a reload. */
 export function createLogger(
   level: string,
   node: string,
-  pretty: boolean,
+  style: () => LineStyle,
   write: (text: string) => void,
 ): Logger {
-  const destination = { write: (line: string) => write(pretty ? prettyLine(line) : line) };
+  const destination = { write: (line: string) => write(lineOf(line, style())) };
   return pino({ level, base: { node }, timestamp: () => `,"time":${Date.now()}` }, destination);
 }
 
@@ -40,13 +76,15 @@ export function goOnWithoutReader(): void {
   }
 }
 
-export function decisionLog(logger: Logger): DecisionLog {
+/** `onDecision` is called for every record, whatever the log level. */
+export function decisionLog(logger: Logger, onDecision: (record: ReasonRecord) => void): DecisionLog {
   return {
     decision: (record: ReasonRecord, state: string) => {
       const fields = { reason: record.code, epoch: record.epoch, state, ...record.details };
       if (record.again) logger.debug(fields, sentence(record));
       else if (isWarning(record.code)) logger.warn(fields, sentence(record));
       else logger.info(fields, sentence(record));
+      onDecision(record);
     },
   };
 }

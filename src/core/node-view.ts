@@ -4,12 +4,13 @@
  */
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
+import { mayBeOf } from './formats/worker-names.js';
 import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
 import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
 import type { Keeper } from './model/state.js';
-import { holdNames, type Observation } from './model/types.js';
+import { failoverTimeMs, holdNames, type Observation } from './model/types.js';
 import { stateName } from './step.js';
 
 /** The last poll of the local server. Left out: primary_conninfo and the cluster state, which hold passwords. */
@@ -42,6 +43,8 @@ export interface NodeView {
   readonly server: ServerView | null;
   /** The other voters, and how long ago each last answered; null = never. */
   readonly peers: readonly { readonly name: string; readonly lastContactMs: number | null }[];
+  /** The other nodes whose server answers and whose worker runs, as of the last poll. */
+  readonly workingPeers: readonly string[];
 }
 
 /**
@@ -84,7 +87,17 @@ export function nodeView(k: Keeper, now: number): NodeView {
         const aliveAt = linkOf(k, name)?.lastAlive ?? Number.NEGATIVE_INFINITY;
         return { name, lastContactMs: Number.isFinite(aliveAt) ? now - aliveAt : null };
       }),
+    workingPeers: votersOf(k)
+      .map(({ name }) => name)
+      .filter((name) => name !== settings.name && isWorking(k, name)),
   };
+}
+
+function isWorking(k: Keeper, node: string): boolean {
+  const link = linkOf(k, node);
+  if (link?.session !== 'open' || link.obs === null) return false;
+  const boundMs = failoverTimeMs(k.settings);
+  return link.obs.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < boundMs);
 }
 
 function acknowledges(k: Keeper, master: Master, local: Observation, now: number): boolean {

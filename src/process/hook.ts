@@ -1,7 +1,7 @@
 /**
- * Runs the operator's after_command, fencing_command and async_command, with placeholders and environment
- * variables. A failure is logged and recorded, but never fatal. The core acts only on a failure of
- * fencing_command.
+ * Runs the operator's commands with placeholders and environment variables. `CommandHooks` serves the core:
+ * after_command, fencing_command and async_command. A failure is logged and recorded, but never fatal. The
+ * core acts only on a failure of fencing_command.
  */
 
 import { addressOf } from '../core/detection/suspicion.js';
@@ -9,21 +9,33 @@ import { maskConninfo } from '../core/formats/conninfo.js';
 import type { Emit, HookCall, Hooks } from '../ports.js';
 import { describeFailure, runShell } from './run-command.js';
 
-export interface HookOptions {
+export interface HookContext {
   readonly nodeName: string;
-  readonly commands: () => Readonly<Record<HookCall['hook'], string>>;
   readonly deadlineMs: () => number;
   readonly dataDirectory: () => string;
   /** A node's registered conninfo, for its host and port. Null while unknown. */
   readonly conninfoOf: (node: string) => string | null;
   /** Called once for each command that ran. */
-  readonly log: (outcome: {
-    readonly hook: string;
-    readonly event: string;
-    readonly ok: boolean;
-    readonly detail: string;
-    readonly tookMs: number;
-  }) => void;
+  readonly log: (outcome: HookOutcome) => void;
+}
+
+export interface HookOptions extends HookContext {
+  readonly commands: () => Readonly<Record<HookCall['hook'], string>>;
+}
+
+export interface HookRun extends Pick<HookCall, 'oldMaster' | 'newMaster' | 'epoch'> {
+  readonly hook: HookCall['hook'] | 'role' | 'event';
+  readonly event: string;
+  /** Variables without a placeholder. A new letter would change existing commands, such as `date +%s`. */
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+export interface HookOutcome {
+  readonly hook: string;
+  readonly event: string;
+  readonly ok: boolean;
+  readonly detail: string;
+  readonly tookMs: number;
 }
 
 export class CommandHooks implements Hooks {
@@ -36,44 +48,47 @@ export class CommandHooks implements Hooks {
   }
 
   run(call: HookCall): void {
+    const done = { kind: 'hook-done', hook: call.hook, event: call.event } as const;
     const command = this.#options.commands()[call.hook];
-    if (command.trim() === '') {
-      this.#finished(call, true, '', 0);
-      return;
-    }
-    const values = this.#valuesOf(call);
-    const started = performance.now();
-    const deadlineMs = this.#options.deadlineMs();
-    const environment = Object.fromEntries(
-      Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value]),
-    );
-    void runShell(fillPlaceholders(command, values), { deadlineMs, environment }).then((result) => {
-      const detail = result.ok ? result.output : describeFailure(`${call.hook}_command`, result, deadlineMs);
-      this.#finished(call, result.ok, maskConninfo(detail), Math.round(performance.now() - started), true);
-    });
-  }
-
-  #finished(call: HookCall, ok: boolean, detail: string, tookMs: number, ran = false): void {
-    if (ran) this.#options.log({ hook: call.hook, event: call.event, ok, detail, tookMs });
+    if (command.trim() !== '')
+      void runHook(command, call, this.#options).then(({ ok, detail }) =>
+        this.#emit({ ...done, ok, detail, ran: true }),
+      );
     // The core waits for the after and fencing hooks even if no command is configured.
-    if (ran || call.hook !== 'async')
-      this.#emit({ kind: 'hook-done', hook: call.hook, event: call.event, ok, detail, ran });
+    else if (call.hook !== 'async') this.#emit({ ...done, ok: true, detail: '', ran: false });
   }
+}
 
-  #valuesOf(call: HookCall): Readonly<Record<string, HookValue>> {
-    const subject = call.hook === 'fencing' ? (call.oldMaster ?? '') : this.#options.nodeName;
-    const address = addressOf(this.#options.conninfoOf(subject) ?? '');
-    return {
-      EVENT: { letter: 'v', value: call.event },
-      NODE: { letter: 'n', value: this.#options.nodeName },
-      OLD_MASTER: { letter: 'o', value: call.oldMaster ?? '' },
-      NEW_MASTER: { letter: 'm', value: call.newMaster ?? '' },
-      HOST: { letter: 'h', value: address?.host ?? '' },
-      PORT: { letter: 'p', value: address === null ? '' : String(address.port) },
-      DATA_DIRECTORY: { letter: 'd', value: this.#options.dataDirectory() },
-      EPOCH: { letter: 'e', value: String(call.epoch) },
-    };
-  }
+/** Runs one command and logs its outcome. Never rejects. */
+export async function runHook(command: string, run: HookRun, context: HookContext): Promise<HookOutcome> {
+  const values = valuesOf(run, context);
+  const started = performance.now();
+  const deadlineMs = context.deadlineMs();
+  const environment = {
+    ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
+    ...run.environment,
+  };
+  const result = await runShell(fillPlaceholders(command, values), { deadlineMs, environment });
+  const detail = result.ok ? result.output : describeFailure(`${run.hook}_command`, result, deadlineMs);
+  const tookMs = Math.round(performance.now() - started);
+  const outcome = { hook: run.hook, event: run.event, ok: result.ok, detail: maskConninfo(detail), tookMs };
+  context.log(outcome);
+  return outcome;
+}
+
+function valuesOf(run: HookRun, context: HookContext): Readonly<Record<string, HookValue>> {
+  const subject = run.hook === 'fencing' ? (run.oldMaster ?? '') : context.nodeName;
+  const address = addressOf(context.conninfoOf(subject) ?? '');
+  return {
+    EVENT: { letter: 'v', value: run.event },
+    NODE: { letter: 'n', value: context.nodeName },
+    OLD_MASTER: { letter: 'o', value: run.oldMaster ?? '' },
+    NEW_MASTER: { letter: 'm', value: run.newMaster ?? '' },
+    HOST: { letter: 'h', value: address?.host ?? '' },
+    PORT: { letter: 'p', value: address === null ? '' : String(address.port) },
+    DATA_DIRECTORY: { letter: 'd', value: context.dataDirectory() },
+    EPOCH: { letter: 'e', value: String(run.epoch) },
+  };
 }
 
 interface HookValue {

@@ -43,6 +43,7 @@ export class Worker {
   readonly #keeper: Keeper;
   readonly #mailbox = new Mailbox();
   readonly #onView: (view: WorkerView) => void;
+  readonly #onTurn: () => void;
   #running = false;
   #stopped = false;
   #cancelWake: () => void = () => undefined;
@@ -61,10 +62,12 @@ export class Worker {
     settings: CoreSettings,
     portsFor: (emit: (event: KeeperEvent) => void) => Ports,
     onView: (view: WorkerView) => void,
+    onTurn: () => void = () => undefined,
   ) {
     this.#ports = portsFor((event) => this.#receive(event));
     this.#keeper = newKeeper(settings, this.#ports.clock.monotonicMs());
     this.#onView = onView;
+    this.#onTurn = onTurn;
     this.#offsetMs = this.#outerMs() - this.#ports.clock.monotonicMs();
   }
 
@@ -164,6 +167,7 @@ export class Worker {
     this.#cancelWake();
     if (Number.isFinite(turn.wakeAt)) this.#cancelWake = clock.wakeAt(turn.wakeAt, this.#onWake);
     this.#turns += 1;
+    this.#onTurn();
   }
 
   /** A broken invariant ends the process, with the last events in the error. The supervisor restarts it. */

@@ -1,5 +1,5 @@
 /** `pgkeeper guard`: started by a worker, not by an operator. */
-import { createLogger, goOnWithoutReader } from '../../logging.js';
+import { createLogger, goOnWithoutReader, lineStyleOf } from '../../logging.js';
 import { logWriter } from '../../process/disk/log-relay.js';
 import { runGuard } from '../../process/guard/guard.js';
 import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
@@ -13,7 +13,8 @@ export async function runGuardCommand(options: GuardCommandOptions): Promise<Exi
   const { dataDirectory, nodeName } = options;
   process.title = `pg_keeper: ${nodeName} (guard)`;
   goOnWithoutReader();
-  const logger = createLogger('info', nodeName, process.stdout.isTTY === true, logWriter(dataDirectory));
+  const style = lineStyleOf(process.env['PGKEEPER_LOG_FORMAT'] ?? 'auto');
+  const logger = createLogger('info', nodeName, () => style, logWriter(dataDirectory));
   await runGuard({ dataDirectory, log: (reason, message) => logger.warn({ reason }, message) });
   return exitCodes.done;
 }

@@ -1,6 +1,9 @@
 /** Every path of the HTTP listener, wired to its source. */
+import type { DecisionTally } from '../../http/metrics/decision-tally.js';
+import { metricsRoute } from '../../http/metrics/metrics-route.js';
 import { roleChecks } from '../../http/role-checks.js';
 import type { NodeSource, Routes } from '../../http/route.js';
+import { serverFiguresReader } from '../../postgres/server-figures.js';
 import type { Settings } from '../../settings/settings.js';
 import type { NodeAddress } from './any-node.js';
 import { clusterRoutes } from './cluster-routes.js';
@@ -10,13 +13,19 @@ export { listen } from '../../http/listener.js';
 
 export interface RouteSources extends NodeSource {
   readonly settings: () => Settings;
+  readonly tally: DecisionTally;
   /** The other registered nodes, those that answer first. */
   readonly otherNodes: () => readonly NodeAddress[];
 }
 
 export function routesOf(sources: RouteSources): Routes {
   const snapshot = new ClusterSnapshot(() => serversOf(sources));
-  return new Map([...roleChecks(sources), ...clusterRoutes(sources, snapshot, () => serversOf(sources))]);
+  const figures = serverFiguresReader(() => sources.settings().ownConninfo);
+  return new Map([
+    ...roleChecks(sources),
+    ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
+    ['/metrics', metricsRoute(sources, sources.tally, figures)],
+  ]);
 }
 
 /** The servers to read from, best first. The local one comes last while the worker has no session on it. */

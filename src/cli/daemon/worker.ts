@@ -5,7 +5,8 @@
 import { setFlagsFromString } from 'node:v8';
 import { slotNameOf } from '../../core/formats/slot-names.js';
 import { type CoreSettings, pollDeadlineMs, startupPolls } from '../../core/model/types.js';
-import { createLogger, decisionLog, goOnWithoutReader, type Logger } from '../../logging.js';
+import { DecisionTally } from '../../http/metrics/decision-tally.js';
+import { createLogger, decisionLog, goOnWithoutReader, type Logger, lineStyleOf } from '../../logging.js';
 import type { Emit, Ports } from '../../ports.js';
 import { DiskNotices } from '../../postgres/disk-notices.js';
 import { PostgresNotifications } from '../../postgres/notifications.js';
@@ -18,7 +19,7 @@ import { DiskProbe } from '../../process/disk/disk-probe.js';
 import { markBoundMs } from '../../process/disk/frozen-fence.js';
 import { logWriter } from '../../process/disk/log-relay.js';
 import { GuardLink } from '../../process/guard/guard-link.js';
-import { CommandHooks } from '../../process/hook.js';
+import { CommandHooks, type HookContext, runHook } from '../../process/hook.js';
 import { LocalServer } from '../../process/own-server.js';
 import { createServerControl } from '../../process/server-control.js';
 import { ServiceManager } from '../../process/service-manager.js';
@@ -32,7 +33,9 @@ import { usableSettings } from '../connection/usable-settings.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
 import { refuseWrongPlace } from './duplicate-name.js';
+import { EventHook } from './event-hook.js';
 import { HttpService } from './http-service.js';
+import { RoleHook } from './role-hook.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
@@ -72,6 +75,9 @@ class Daemon {
   readonly #service: ServiceManager;
   readonly #upkeep: WorkerUpkeep;
   readonly #http: HttpService;
+  readonly #roleHook: RoleHook;
+  readonly #eventHook: EventHook;
+  readonly #tally = new DecisionTally();
   #diskProbe: DiskProbe | null = null;
   /** The server runs and is a node of a cluster. */
   #isServing = false;
@@ -96,7 +102,8 @@ class Daemon {
     this.#core = coreSettingsOf(settings);
     this.#hear(loaded);
     const write = logWriter(settings.dataDirectory ?? '');
-    this.#logger = createLogger(settings.logLevel, settings.nodeName, process.stdout.isTTY === true, write);
+    const style = () => lineStyleOf(this.#settings.logFormat);
+    this.#logger = createLogger(settings.logLevel, settings.nodeName, style, write);
     this.#service = new ServiceManager(process.env, (message) => this.#logger.warn(message));
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
@@ -113,13 +120,28 @@ class Daemon {
       this.#core,
       (emit) => this.#ports(emit),
       (view) => this.#show(view),
+      () => this.#roleHook.check(),
     );
+    this.#roleHook = new RoleHook({
+      command: () => this.#settings.roleCommand,
+      view: () => this.#worker.view(),
+      leaseTtlMs: () => this.#settings.leaseTtlMs,
+      run: (command, run) => runHook(command, run, this.#hookContext()),
+      note: (note) => this.#worker.note(note),
+    });
+    this.#eventHook = new EventHook({
+      command: () => this.#settings.eventCommand,
+      view: () => this.#worker.view(),
+      run: (command, run) => runHook(command, run, this.#hookContext()),
+      warn: (message) => this.#logger.warn(message),
+    });
     this.#http = new HttpService(
       {
         view: () => this.#worker.view(),
         isLive: () => this.#worker.takesTurns(),
         clusterName: () => this.#settings.clusterName || 'pgkeeper',
         version: programVersion(),
+        tally: this.#tally,
         settings: () => this.#settings,
         otherNodes: () => this.#worker.otherNodes(),
       },
@@ -150,20 +172,12 @@ class Daemon {
     const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
     this.#diskProbe = this.#probeOf(disk, server, emit);
     const hooks = {
-      nodeName,
+      ...this.#hookContext(),
       commands: () => ({
         fencing: this.#settings.fencingCommand,
         after: this.#settings.afterCommand,
         async: this.#settings.asyncCommand,
       }),
-      deadlineMs: () => this.#settings.commandTimeoutMs,
-      dataDirectory,
-      conninfoOf: (node: string) => this.#worker.conninfoOf(node),
-      log: (outcome: { readonly hook: string; readonly ok: boolean; readonly tookMs: number }) =>
-        this.#logger[outcome.ok ? 'info' : 'warn'](
-          outcome,
-          `${outcome.hook}_command ${outcome.ok ? 'succeeded' : 'failed'} after ${outcome.tookMs} ms`,
-        ),
     };
     return {
       clock: systemClock,
@@ -190,6 +204,7 @@ class Daemon {
           '--node-name',
           nodeName,
         ],
+        environment: () => ({ PGKEEPER_LOG_FORMAT: this.#settings.logFormat }),
         log: (message) => this.#logger.warn(message),
         isDiskStalled: () => disk.waitingMs('data') > markBoundMs,
       }),
@@ -197,7 +212,28 @@ class Daemon {
       server,
       hooks: new CommandHooks(hooks, emit),
       pools: new PgBouncerPools({ nodeName, consoles: () => this.#settings.pgbouncer }, emit),
-      log: decisionLog(this.#logger),
+      log: decisionLog(this.#logger, (record) => {
+        this.#tally.add(record);
+        this.#eventHook.take(record);
+      }),
+    };
+  }
+
+  #hookContext(): HookContext {
+    return {
+      nodeName: this.#settings.nodeName,
+      deadlineMs: () => this.#settings.commandTimeoutMs,
+      dataDirectory: () => this.#settings.dataDirectory ?? '',
+      conninfoOf: (node) => this.#worker.conninfoOf(node),
+      log: (outcome) => {
+        const result = `${outcome.ok ? 'succeeded' : 'failed'} after ${outcome.tookMs} ms`;
+        if (outcome.ok) this.#logger.info(outcome, `${outcome.hook}_command ${result} (${outcome.event})`);
+        else
+          this.#logger.warn(
+            outcome,
+            `${outcome.hook}_command ${result} (${outcome.event}; ${outcome.detail})`,
+          );
+      },
     };
   }
 
@@ -226,7 +262,7 @@ class Daemon {
         this.#diskProbe?.stop();
         endWatch();
         const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
-        Promise.race([Promise.all([this.#worker.stop(), this.#service.stopping()]), bound]).then(
+        Promise.race([Promise.all([this.#stopWorker(), this.#service.stopping()]), bound]).then(
           () => resolve(code),
           () => resolve(code),
         );
@@ -261,6 +297,14 @@ class Daemon {
       const endWatch = this.#service.watch(() => this.#worker.takesTurns());
       setTimeout(() => this.#service.ready(), readyBoundMs).unref();
     });
+  }
+
+  /** A master's worker does not wait for its hooks: the lease is running out until the next worker starts. */
+  async #stopWorker(): Promise<void> {
+    const isMaster = this.#worker.view().state.startsWith('master:');
+    const announced = this.#roleHook.stop();
+    await this.#worker.stop();
+    if (!isMaster) await Promise.all([announced, this.#eventHook.idle()]);
   }
 
   #handOver(): Promise<void> {

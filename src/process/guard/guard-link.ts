@@ -16,6 +16,8 @@ export interface GuardLinkOptions {
   readonly dataDirectory: () => string;
   /** Program and arguments that run the guard. */
   readonly command: readonly [string, ...string[]];
+  /** Extra environment variables for the guard. */
+  readonly environment?: () => Readonly<Record<string, string>>;
   readonly log: (message: string) => void;
   /** Whether a write to the data directory would block the worker. */
   readonly isDiskStalled?: () => boolean;
@@ -164,7 +166,13 @@ export class GuardLink implements Guard {
     this.#startedAt = now;
     const [program, ...args] = this.#options.command;
     try {
-      const child = spawn(program, args, { detached: true, stdio: ['pipe', 'inherit', 'inherit'], cwd: '/' });
+      const env = { ...process.env, ...this.#options.environment?.() };
+      const child = spawn(program, args, {
+        detached: true,
+        stdio: ['pipe', 'inherit', 'inherit'],
+        cwd: '/',
+        env,
+      });
       child.on('error', (error) => this.#miss(error.message));
       child.on('exit', (code, signal) => {
         if (code !== 0) this.#miss(`it ended with ${signal ?? `exit code ${code}`}`);
