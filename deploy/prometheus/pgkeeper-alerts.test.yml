@@ -1,0 +1,317 @@
+# promtool test rules pgkeeper-alerts.test.yml
+rule_files:
+  - pgkeeper-alerts.yml
+evaluation_interval: 1m
+
+tests:
+  - name: a short failover is no alert, a long one is
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n1"}'
+        values: 1 1 0x20
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n2"}'
+        values: 0 0 0 1 1 1 1 0x10
+    alert_rule_test:
+      - alertname: PgkeeperNoMaster
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: PgkeeperNoMaster
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c' }
+            exp_annotations:
+              summary: 'Cluster c has no master.'
+              description: 'Run pgkeeper explain on any node. It names what blocks the election.'
+
+  - name: scrapes that overlap a switchover are no alert, two lasting masters are
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n1"}'
+        values: 1 1 1 0 0 1x10
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n2"}'
+        values: 0 0 1x15
+    alert_rule_test:
+      - alertname: PgkeeperTwoMasters
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: PgkeeperTwoMasters
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c' }
+            exp_annotations:
+              summary: 'More than one node of cluster c says that it is master.'
+              description: 'Check that no two clusters share this cluster_name. If none do, stop the clients and run pgkeeper status on each master.'
+
+  - name: a lasting commit hold
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_commits_held{cluster_name="c", node_name="n1"}'
+        values: 0 1 0 1x10
+    alert_rule_test:
+      - alertname: PgkeeperCommitsHeld
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: PgkeeperCommitsHeld
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'Commits wait on n1 of cluster c.'
+              description: 'Run pgkeeper status. Bring back the voters or standbys that it names.'
+
+  - name: a restart of a worker is no alert, a stopped worker is
+    interval: 1m
+    input_series:
+      - series: 'up{job="pgkeeper", instance="h1:8008"}'
+        values: 1 0 1 0x10
+      - series: 'up{job="other", instance="h2:80"}'
+        values: 0x15
+    alert_rule_test:
+      - alertname: PgkeeperWorkerDown
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: PgkeeperWorkerDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: 'pgkeeper', instance: 'h1:8008' }
+            exp_annotations:
+              summary: 'The worker at h1:8008 does not answer.'
+              description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become or stay master.'
+
+  - name: a server that stays down
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_server_up{cluster_name="c", node_name="n1"}'
+        values: 1 0 1 0x10
+    alert_rule_test:
+      - alertname: PgkeeperServerDown
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: PgkeeperServerDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'The worker of n1 in cluster c cannot reach its server.'
+              description: "Read the worker's log and the server's log on that host."
+
+  - name: only the master reports degraded synchronous replication
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n1"}'
+        values: 1x120
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n2"}'
+        values: 0x15
+      - series: 'pgkeeper_sync_standbys_required{cluster_name="c", node_name="n1"}'
+        values: 1 1 1 0x10
+      - series: 'pgkeeper_sync_standbys_configured{cluster_name="c", node_name="n1"}'
+        values: 1x15
+      - series: 'pgkeeper_sync_standbys_required{cluster_name="c", node_name="n2"}'
+        values: 1 1 1 0x10
+      - series: 'pgkeeper_sync_standbys_configured{cluster_name="c", node_name="n2"}'
+        values: 1x15
+    alert_rule_test:
+      - alertname: PgkeeperSyncDegraded
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: PgkeeperSyncDegraded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'Commits in cluster c wait for fewer standbys than configured.'
+              description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, the loss of the master can lose commits.'
+
+  - name: only the master is expected to hold votes
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n1"}'
+        values: 1x120
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n2"}'
+        values: 0x20
+      - series: 'pgkeeper_votes_held{cluster_name="c", node_name="n1"}'
+        values: 3x6 2x15
+      - series: 'pgkeeper_votes_held{cluster_name="c", node_name="n2"}'
+        values: 0x20
+      - series: 'pgkeeper_voters{cluster_name="c", node_name="n1"}'
+        values: 3x20
+      - series: 'pgkeeper_voters{cluster_name="c", node_name="n2"}'
+        values: 3x20
+    alert_rule_test:
+      - alertname: PgkeeperVotesLost
+        eval_time: 6m
+        exp_alerts: []
+      - alertname: PgkeeperVotesLost
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'Master n1 of cluster c lacks a vote.'
+              description: 'Run pgkeeper status, and bring the missing node or witness back. One more loss may leave no majority.'
+
+  - name: a peer that stops answering
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_last_contact_seconds{cluster_name="c", node_name="n1", peer="n2"}'
+        values: 2x4 62+60x10
+    alert_rule_test:
+      - alertname: PgkeeperPeerUnreachable
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: PgkeeperPeerUnreachable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1', peer: 'n2' }
+            exp_annotations:
+              summary: 'n1 of cluster c does not reach n2.'
+              description: 'Run pgkeeper check. It tests every connection between the nodes.'
+
+  - name: a standby without a WAL receiver, but not a master
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_streaming{cluster_name="c", node_name="n1"}'
+        values: 0x20
+      - series: 'pgkeeper_is_standby{cluster_name="c", node_name="n1"}'
+        values: 0x20
+      - series: 'pgkeeper_streaming{cluster_name="c", node_name="n2"}'
+        values: 1x6 0x15
+      - series: 'pgkeeper_is_standby{cluster_name="c", node_name="n2"}'
+        values: 1x20
+    alert_rule_test:
+      - alertname: PgkeeperStandbyNotStreaming
+        eval_time: 6m
+        exp_alerts: []
+      - alertname: PgkeeperStandbyNotStreaming
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n2' }
+            exp_annotations:
+              summary: 'Standby n2 of cluster c receives no WAL.'
+              description: "Read that server's log. Look for removed WAL, a refused password or a network fault."
+
+  - name: a burst of lag is no alert, lasting lag is
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_replay_lag_bytes{cluster_name="c", node_name="n2"}'
+        values: 0 300000000 300000000 0 300000000x10
+    alert_rule_test:
+      - alertname: PgkeeperReplicationLag
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: PgkeeperReplicationLag
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n2' }
+            exp_annotations:
+              summary: 'Standby n2 of cluster c is more than 256 MB behind.'
+              description: 'Look for long queries, paused replay or a slow disk on that standby. Its promotion would have to replay this WAL first.'
+
+  - name: a slot that retains ever more WAL
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_slot_retained_wal_bytes{cluster_name="c", node_name="n1", slot="s"}'
+        values: 0+1000000000x30
+    alert_rule_test:
+      - alertname: PgkeeperRetainedWal
+        eval_time: 12m
+        exp_alerts: []
+      - alertname: PgkeeperRetainedWal
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1', slot: 's' }
+            exp_annotations:
+              summary: 'Slot s retains more than 5 GB of WAL on n1 of cluster c.'
+              description: 'Bring the node of that slot back, or remove it with pgkeeper del-node. Set max_slot_wal_keep_size to protect the disk.'
+
+  - name: one late timer among thousands
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_event_loop_delay_seconds_count{cluster_name="c", node_name="n1"}'
+        values: 0+600x20
+      - series: 'pgkeeper_event_loop_delay_seconds_bucket{cluster_name="c", node_name="n1", le="0.5"}'
+        values: 0+600x10 6599+600x9
+    alert_rule_test:
+      - alertname: PgkeeperEventLoopDelay
+        eval_time: 10m
+        exp_alerts: []
+      - alertname: PgkeeperEventLoopDelay
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'The worker of n1 in cluster c stalled for more than 0.5 s.'
+              description: "Look for swapping or a lack of CPU on that host. A master's worker that stalls for lease_ttl loses its lease."
+
+  - name: a forgotten pause
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_paused{cluster_name="c", node_name="n1"}'
+        values: 1x90
+      - series: 'pgkeeper_paused{cluster_name="c", node_name="n2"}'
+        values: 1x90
+    alert_rule_test:
+      - alertname: PgkeeperPausedForLong
+        eval_time: 59m
+        exp_alerts: []
+      - alertname: PgkeeperPausedForLong
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c' }
+            exp_annotations:
+              summary: 'Cluster c has been paused for an hour.'
+              description: 'Run pgkeeper resume when the work is done. A paused cluster does not fail over.'
+
+  - name: a full disk, but not another warning
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_decisions_total{cluster_name="c", node_name="n1", code="disk-full"}'
+        values: 0x4 1x10
+      - series: 'pgkeeper_decisions_total{cluster_name="c", node_name="n1", code="node-lost"}'
+        values: 0+1x15
+    alert_rule_test:
+      - alertname: PgkeeperDiskTrouble
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: PgkeeperDiskTrouble
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c', node_name: 'n1', code: 'disk-full' }
+            exp_annotations:
+              summary: 'n1 of cluster c reported disk-full.'
+              description: 'Check the storage of that host. Never delete files from pg_wal.'
+
+  - name: a gap in the WAL archive
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_decisions_total{cluster_name="c", node_name="n1", code="archive-gap"}'
+        values: 0x4 1x10
+    alert_rule_test:
+      - alertname: PgkeeperArchiveGap
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: PgkeeperArchiveGap
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1', code: 'archive-gap' }
+            exp_annotations:
+              summary: 'The WAL archive of cluster c may have a gap.'
+              description: 'Take a new base backup. Older backups can be recovered only up to the gap.'
+
+  - name: a failover, but not a switchover
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_elections_won_total{cluster_name="c", node_name="n2", kind="failover"}'
+        values: 0x4 1x10
+      - series: 'pgkeeper_elections_won_total{cluster_name="c", node_name="n1", kind="switchover"}'
+        values: 0 1x14
+    alert_rule_test:
+      - alertname: PgkeeperFailedOver
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: PgkeeperFailedOver
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: info, cluster_name: 'c', node_name: 'n2', kind: 'failover' }
+            exp_annotations:
+              summary: 'Cluster c failed over to n2.'
+              description: 'Run pgkeeper events to see why, and check that the old master has rejoined.'
