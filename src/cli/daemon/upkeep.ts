@@ -1,7 +1,8 @@
 /**
  * The worker's upkeep, every 10 s. It detects configuration reloads, checks the installed objects, deletes
  * old events, reconciles replication slots, locates the server log, and watches the WAL archive for gaps. It
- * logs what changed. It makes no failover decision, and nothing waits for it.
+ * logs what changed. It makes no failover decision, and nothing waits for it. The lag sampler uses its
+ * session between two runs.
  */
 import type pg from 'pg';
 import type { Note } from '../../core/model/reasons.js';

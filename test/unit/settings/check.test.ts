@@ -37,6 +37,13 @@ test('with a name alone every setting has its documented default', () => {
   assert.equal(settings?.binDirectory, null);
 });
 
+test('lag_history_interval is 0, or at least one second', () => {
+  const interval = (text: string) =>
+    judged({ node_name: 'n1', lag_history_interval: text }).settings?.lagHistoryIntervalMs;
+  assert.deepEqual([interval('0'), interval('1s')], [0, 1000]);
+  assert.match(problemsOf({ lag_history_interval: '999ms' })[0] ?? '', /at least 1s, or 0/);
+});
+
 test('event_retention may exceed the timer limit, or be unlimited', () => {
   const retention = (text: string) =>
     judged({ node_name: 'n1', event_retention: text }).settings?.eventRetentionMs;
