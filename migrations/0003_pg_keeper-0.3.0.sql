@@ -1731,6 +1731,8 @@ create or replace view pgkeeper.history as
               when start.code is null then null
               when fault.code = 'server-stopped' then 'shutdown'
               when fault.code = 'server-frozen' then 'hung-server'
+              -- The guard kills a stalled master, which then looks like a crashed one.
+              when outage.began is not null and lost.details ->> 'failure' = 'timeout' then 'silent-master'
               when fault.code = 'server-crashed' or suspicion.code = 'master-crashed'
                 or suspicion.details ->> 'failure' = 'refused' then 'crash'
               when suspicion.code is not null then 'silent-master' end as reason,

@@ -100,6 +100,15 @@ describe('the history of masters', { concurrency: false }, () => {
       [first, timedOut, suspected, ...elected],
       ['n1', 'n2', 'silent-master', 4500],
     ],
+    'a silent master that its guard then killed is no crash': [
+      [
+        first,
+        timedOut,
+        [99, 1, 'n2', 'master-suspected', { silentMs: 3000, failure: 'refused' }],
+        ...elected,
+      ],
+      ['n1', 'n2', 'silent-master', 4500],
+    ],
     'a master that another node still reached was not down yet': [
       [first, timedOut, suspected, [99.5, 1, 'n2', 'master-seen-by-peer'], ...elected],
       ['n1', 'n2', 'silent-master', 1000],
