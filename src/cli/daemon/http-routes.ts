@@ -8,6 +8,7 @@ import type { Settings } from '../../settings/settings.js';
 import type { NodeAddress } from './any-node.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { ClusterSnapshot } from './cluster-snapshot.js';
+import { dashboardRoutes } from './dashboard/routes.js';
 
 export { listen } from '../../http/listener.js';
 
@@ -24,6 +25,7 @@ export function routesOf(sources: RouteSources): Routes {
   return new Map([
     ...roleChecks(sources),
     ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
+    ...dashboardRoutes(sources, snapshot, () => serversOf(sources)),
     ['/metrics', metricsRoute(sources, sources.tally, figures)],
   ]);
 }

@@ -10,6 +10,7 @@ import { listenersFor } from '../../../src/testbed/listeners.js';
 import { chromiumPath, startBrowser } from '../../support/browser.js';
 import { pollOf } from '../../support/dashboard-polls.js';
 import { FailoverCluster } from '../../support/failover-cluster.js';
+import { withLogs } from '../../support/safety.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const token = 'open-sesame';
@@ -71,7 +72,17 @@ test('the dashboard', async (suite) => {
     fetch(`${dashboardOf('n3')}/${path}`, { headers: { authorization: `Bearer ${token}` } });
   const dataPaths = ['data', 'history', 'lag?range=5 min'];
 
-  await suite.test('asks for the token, which all data needs', async () => {
+  // Each step builds on the one before. After a failure, the others would only wait for their timeouts.
+  let hasFailed = false;
+  const step = (title: string, run: () => Promise<void>) =>
+    suite.test(title, { skip: hasFailed }, () =>
+      run().catch(async (error: unknown) => {
+        hasFailed = true;
+        throw withLogs(error, `${await page.locator('main').textContent()}\n${made.cluster.logs()}`);
+      }),
+    );
+
+  await step('asks for the token, which all data needs', async () => {
     for (const path of dataPaths) assert.equal((await fetch(`${dashboardOf('n3')}/${path}`)).status, 401);
     const response = await page.goto(dashboardOf('n3'));
     assert.match(
@@ -86,7 +97,7 @@ test('the dashboard', async (suite) => {
     await shows(page, '.health', /^All is well: n1 takes writes, and n[23] is ready/);
   });
 
-  await suite.test('draws the cluster, and its name as text', async () => {
+  await step('draws the cluster, and its name as text', async () => {
     await shows(page, '.card.acting', /^n1master.*3 of 3 votes, 2 needed/);
     assert.deepEqual(await page.locator('.branch.sync .card strong').allTextContents(), ['n2', 'n3']);
     await shows(page, '#takeover', /n[23] would be promoted/);
@@ -96,7 +107,7 @@ test('the dashboard', async (suite) => {
     await screenshot(page, 'before');
   });
 
-  await suite.test('follows a failover, and says that the stopped node does not answer', async () => {
+  await step('follows a failover, and says that the stopped node does not answer', async () => {
     await onMaster.goto(`${dashboardOf('n1')}/`);
     await enterToken(onMaster, token);
     await shows(onMaster, '.health', 'All is well');
@@ -120,7 +131,7 @@ test('the dashboard', async (suite) => {
     await screenshot(onMaster, 'stopped');
   });
 
-  await suite.test('keeps focus, selection and opened steps while the old master returns', async () => {
+  await step('keeps focus, selection and opened steps while the old master returns', async () => {
     await page.locator('.change summary').focus();
     await page.keyboard.press('Enter');
     await page.locator('.steps li[title=promoted]').waitFor();
@@ -134,7 +145,7 @@ test('the dashboard', async (suite) => {
     await onMaster.close();
   });
 
-  await suite.test('fits a phone, and is dark on request', async () => {
+  await step('fits a phone, and is dark on request', async () => {
     const background = 'getComputedStyle(document.body).backgroundColor';
     const light = await page.evaluate(background);
     await page.setViewportSize(phone);
@@ -144,7 +155,7 @@ test('the dashboard', async (suite) => {
     await screenshot(page, 'phone');
   });
 
-  await suite.test('sends stored lag samples, and no conninfo', async () => {
+  await step('sends stored lag samples, and no conninfo', async () => {
     for (const path of dataPaths) {
       const text = await (await get(path)).text();
       assert.match(text, /"node":"n[23]"/, path);
@@ -153,7 +164,7 @@ test('the dashboard', async (suite) => {
     assert.equal((await get('lag?range=always')).status, 400);
   });
 
-  await suite.test('works under a prefix, and without the views that release 0.2.0 lacks', async () => {
+  await step('works under a prefix, and without the views that release 0.2.0 lacks', async () => {
     const { server } = await made.master();
     await server.query('alter view pgkeeper.history rename to hidden_history');
     await page.route('**/proxy/n3/ui**', async (route) =>
@@ -167,7 +178,7 @@ test('the dashboard', async (suite) => {
     assert.ok(paths.length > 0 && paths.every((path) => path.startsWith('/proxy/n3/ui/')), paths.join());
   });
 
-  await suite.test('fits 1 to 9 nodes with long names that look like HTML', async () => {
+  await step('fits 1 to 9 nodes with long names that look like HTML', async () => {
     for (const count of [1, 2, 5, 9]) {
       const names = Array.from({ length: count }, (_, index) => `${markup}${'w'.repeat(18)}${count}${index}`);
       const json = { node: names[0], clusterName: '', version: '', at: count, ...overviewOf(pollOf(names)) };
