@@ -42,6 +42,7 @@ export interface Member {
   readonly upstream: string | null;
   /** sync_state in the master's pg_stat_replication. */
   readonly syncState: string | null;
+  /** Null while no master answers, because there is no position to compare with. */
   readonly lagBytes: number | null;
   readonly timeline: number | null;
   readonly lsn: string | null;

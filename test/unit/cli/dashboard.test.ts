@@ -88,6 +88,12 @@ test('a standby hangs on the node from which it streams', () => {
   assert.deepEqual(upstreams(election), [null, null, 'n2']);
 });
 
+test('the lag is unknown while no master answers', () => {
+  const lags = (poll: ClusterPoll) => overviewOf(poll).cluster.members.map(({ lagBytes }) => lagBytes);
+  assert.deepEqual(lags(clusterOf()), [0, 0, 0]);
+  assert.deepEqual(lags(clusterOf({ n1: down })), [null, null, null]);
+});
+
 test("the link to a node's dashboard follows its settings", () => {
   const link = (keeperSettings: Record<string, string>) =>
     overviewOf(pollOf(['n1', 'n2'], { n2: { poll: { keeperSettings } } })).cluster.members[1]?.dashboard;

@@ -25,7 +25,7 @@ export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { read
     master: status.master,
     votes: status.quorum,
     sync: syncText(status, isHolding),
-    members: status.nodes.map((node) => memberOf(poll, node)),
+    members: status.nodes.map((node) => memberOf(poll, node, forecast.master_alive)),
     takeover: takeoverOf(forecast),
     warnings: [...status.warnings, ...further, ...lagWarnings(status)].map(maskConninfo).map(withRemedy),
   };
@@ -52,7 +52,7 @@ function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHold
   return `Each commit waits for ${needed < members.length ? `${needed} of ` : ''}${members.join(', ')}.`;
 }
 
-function memberOf(poll: ClusterPoll, node: NodeStatus): Member {
+function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): Member {
   const polled = poll.nodes.find(({ voter }) => voter.name === node.name);
   const upstream = upstreamOf(poll, node.name, polled);
   const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';
@@ -66,7 +66,7 @@ function memberOf(poll: ClusterPoll, node: NodeStatus): Member {
     address: node.address,
     upstream,
     syncState: node.sync_state,
-    lagBytes: node.lag_bytes,
+    lagBytes: isMasterAlive ? node.lag_bytes : null,
     timeline: node.timeline,
     lsn: node.lsn,
     voteFor: node.lease,

@@ -43,14 +43,19 @@ function stepList(steps: readonly Step[]): View {
   return h(
     'ol.steps',
     {},
-    steps.map(({ offsetMs, node, code, text }, index) =>
+    steps.map(({ offsetMs, node, code, text }, index) => [
+      node !== steps[index - 1]?.node && h('li.actor', {}, `On ${node}`),
       h(
-        'li',
+        'li.step',
         { title: code },
-        h('span.offset', {}, offsetMs === null ? '–' : `+${durationText(offsetMs)}`),
+        h(
+          'span.offset',
+          {},
+          offsetMs === null ? '–' : `+${offsetMs < 10_000 ? `${offsetMs} ms` : durationText(offsetMs)}`,
+        ),
         h('span.track', {}, offsetMs !== null && bar(steps[index - 1]?.offsetMs ?? 0, offsetMs)),
-        h('span.what', {}, h('b', {}, node), ' ', text),
+        h('span.what', {}, text),
       ),
-    ),
+    ]),
   );
 }

@@ -6,16 +6,23 @@ import { type Series, seriesOf } from './lag-series.js';
 import { note, panel } from './parts.js';
 import type { Session } from './session.js';
 
-const height = 190;
+const height = 230;
 const margin = { left: 54, right: 6, top: 18, bottom: 22 };
 /** The axis never ends below this, so that a lag of a few bytes does not look like a peak. */
 const leastTopBytes = 64 * 1024;
+const shortestAxisMs = 60_000;
 const dashes = ['none', '7 4', '2 4', '10 4 2 4'];
 const colours = 5;
 
 export function lagChart(session: Session, now: number): View {
-  const from = now - lagRanges[session.range];
-  const series = seriesOf(session.storedLag?.items ?? [], session.liveLag, from, now);
+  const series = seriesOf(
+    session.storedLag?.items ?? [],
+    session.liveLag,
+    now - lagRanges[session.range],
+    now,
+  );
+  // The axis begins with the first sample, so that a short record is not squeezed against its end.
+  const from = Math.min(now - shortestAxisMs, ...series.map(({ runs }) => runs[0]?.[0]?.at ?? now));
   const members = session.overview?.cluster?.members ?? [];
   // A node keeps its line style when another one becomes master.
   const names = [...new Set([...members.map(({ name }) => name), ...series.map(({ node }) => node)])];

@@ -82,11 +82,8 @@ export class Session {
       if (!cluster.members.some((member) => member.name === name)) this.dashboards.delete(name);
     for (const { name, dashboard } of cluster.members)
       if (dashboard !== null) this.dashboards.set(name, dashboard);
-    // Without a master there is no position to lag behind.
     const samples = cluster.members.flatMap(({ name, role, lagBytes }) =>
-      role === 'standby' && lagBytes !== null && cluster.takeover.isMasterAlive
-        ? [{ at, node: name, bytes: lagBytes }]
-        : [],
+      role === 'standby' && lagBytes !== null ? [{ at, node: name, bytes: lagBytes }] : [],
     );
     this.liveLag = [...this.liveLag.filter((sample) => sample.at > at - liveLagMs), ...samples];
   }
