@@ -12,11 +12,13 @@ import { auditWrites, createWritesTable, Writer } from '../../src/testbed/writer
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
 import { killGuards } from '../support/guards.js';
+import { whyMissing } from '../support/shipped-config.js';
 import type { Figure } from './figure.js';
+import { measureHaproxy } from './haproxy.js';
 import { measureRoleChecks } from './role-checks.js';
 
 const usage = `npm run bench [-- options]
-  --only CASES      only these, with commas: crash, freeze, switchover, idle, http
+  --only CASES      only these, with commas: crash, freeze, switchover, idle, http, haproxy
   --runs N          failovers of each kind (default 20)
   --freezes N       with a frozen host (default 5)
   --switchovers N   (default 20)
@@ -206,6 +208,16 @@ async function roleChecks(seconds: number, figures: Figure[]): Promise<void> {
   });
 }
 
+async function throughHaproxy(times: number, figures: Figure[]): Promise<void> {
+  const why = whyMissing('haproxy');
+  if (why !== null) process.stderr.write(`!! NOT MEASURED: ${why}\n`);
+  if (times === 0 || why !== null) return;
+  await withCluster('1s', async (cluster, writer) => {
+    writer.start();
+    figures.push(...(await measureHaproxy(cluster, writer, times)));
+  });
+}
+
 const figures: Figure[] = [];
 /** By the name that --only takes. */
 const cases: Readonly<Record<string, () => Promise<void>>> = {
@@ -218,6 +230,7 @@ const cases: Readonly<Record<string, () => Promise<void>>> = {
     await heartbeatCost(figures);
   },
   http: () => roleChecks(Number(values.http), figures),
+  haproxy: () => throughHaproxy(Number(values.runs), figures),
 };
 const chosen = values.only?.split(',') ?? Object.keys(cases);
 for (const name of chosen)
