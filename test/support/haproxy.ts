@@ -7,7 +7,8 @@ import { freePort } from '../../src/testbed/free-port.js';
 import { until } from '../../src/testbed/until.js';
 import { Writer } from '../../src/testbed/writer.js';
 import { atExit } from './at-exit.js';
-import { type Address, nodeAt } from './one-address.js';
+import type { Address } from './http-client.js';
+import { nodeAt } from './one-address.js';
 import { shippedConfig } from './shipped-config.js';
 
 const host = '127.0.0.1';

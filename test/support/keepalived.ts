@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { until } from '../../src/testbed/until.js';
 import { atExit } from './at-exit.js';
 import type { FaultScene } from './fault-scene.js';
-import type { Address } from './one-address.js';
+import type { Address } from './http-client.js';
 import { shippedConfig } from './shipped-config.js';
 
 export class TestKeepalived {

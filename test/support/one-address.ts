@@ -1,11 +1,7 @@
 /** A client session on an address that leads to one of several nodes. */
 import pg from 'pg';
 import { discardClient } from '../../src/postgres/connect.js';
-
-export interface Address {
-  readonly host: string;
-  readonly port: number;
-}
+import type { Address } from './http-client.js';
 
 export async function connectTo({ host, port }: Address, boundMs = 30_000): Promise<pg.Client> {
   const client = new pg.Client({
