@@ -1,5 +1,5 @@
 /** The layout of the help, the commands that describe the program, and pointers for users of other tools. */
-import { Argument, type Command } from 'commander';
+import { Argument, type Command, Help, type Option } from 'commander';
 import { print } from './terminal/output.js';
 import { programVersion } from './terminal/version.js';
 
@@ -16,6 +16,17 @@ ${examples}
 Connect as with psql: -h, -p, -U, -d, the PG* variables and ~/.pgpass.
 Run "pgkeeper COMMAND --help" for the options of a command.`;
 
+/** A command's own options come before those that it shares with other commands. */
+function ownOptionsFirst<T extends Command | Option>(
+  all: T[],
+  visible: T[],
+  groupOf: (item: T) => string,
+): Map<string, T[]> {
+  const groups = new Help().groupItems(all, visible, groupOf);
+  const own = groups.get('Options:');
+  return own === undefined ? groups : new Map([['Options:', own], ...groups]);
+}
+
 /** Call this before adding commands: they copy these settings when they are created. */
 export function configureHelp(program: Command): void {
   program
@@ -27,6 +38,7 @@ export function configureHelp(program: Command): void {
       // commander does not wrap a description at all if less than this is left beside the longest flag.
       minWidthToWrap: 20,
       subcommandTerm: (command) => command.name(),
+      groupItems: ownOptionsFirst,
     })
     .addHelpText('after', overviewFooter)
     .showSuggestionAfterError()

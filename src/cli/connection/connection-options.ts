@@ -25,12 +25,14 @@ export interface ConnectionOptions {
 
 export function addConnectionOptions(command: Command): Command {
   return command
+    .optionsGroup('Connection options:')
     .option('-h, --host <host>', 'server host or socket directory (PGHOST)')
     .option('-p, --port <port>', 'server port (PGPORT)')
     .option('-U, --username <user>', 'role to connect as (PGUSER)')
     .option('-d, --dbname <database>', 'database name, or a conninfo string or URI (PGDATABASE)')
     .option('-W, --password', 'prompt for the password before connecting (PGPASSWORD)')
     .option('-w, --no-password', 'never prompt for a password')
+    .optionsGroup('Options:')
     .hook('preAction', async (self) => {
       const { password } = self.opts<{ password?: boolean }>();
       // A script without a terminal must fail instead of waiting for input. So must a daemon.

@@ -17,15 +17,14 @@ const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
 function flagsOf({ name, value }: Definition): string {
   const short = name === 'data_directory' ? '-D, ' : '';
-  return `${short}--${flagName(name)} <${value}>`;
+  return `${short}--${flagName(name)} <${value.toLowerCase()}>`;
 }
 
 /** `used` limits the flags to the settings that the command reads. The default is all settings. */
 export function addSettingsOptions(command: Command, used?: readonly SettingName[]): Command {
-  command.option(
-    '--config <FILE>',
-    "settings file with lines pg_keeper.NAME = 'VALUE', as in postgresql.conf",
-  );
+  command
+    .optionsGroup('Settings:')
+    .option('--config <file>', "settings file with lines pg_keeper.NAME = 'VALUE', as in postgresql.conf");
   for (const definition of definitions) {
     if (withoutFlag.has(definition.name) || used?.includes(definition.name) === false) continue;
     const fallback = definition.fallback ? ` (default ${definition.fallback})` : '';
@@ -33,7 +32,7 @@ export function addSettingsOptions(command: Command, used?: readonly SettingName
     for (const alias of definition.aliases ?? [])
       command.addOption(new Option(`--${flagName(alias)} <${definition.value}>`).hideHelp());
   }
-  return command;
+  return command.optionsGroup('Options:');
 }
 
 /** commander's name of an option: keepalive-time -> keepaliveTime. */

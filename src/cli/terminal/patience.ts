@@ -8,7 +8,7 @@ export interface Patience {
   readonly timeoutMs: number;
 }
 
-/** Calls `look` every `pollMs` until it finds something. Returns null after `timeoutMs` without progress. */
+/** Calls `poll` every `pollMs` until it finds something. Returns null after `timeoutMs` without progress. */
 export async function whileItGetsOn<T>(
   { progress, timeoutMs }: Patience,
   pollMs: number,

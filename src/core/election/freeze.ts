@@ -161,6 +161,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   for (const name of strays) e.frozen.delete(name);
   note(k, turn, 'nodes-frozen', {
     frozen,
+    nodes: [...e.frozen].filter((name) => name !== k.settings.name).join(', ') || 'none',
     tookMs: Math.round(k.now - e.phaseAt),
     lsn: formatLsn(obs.received),
   });

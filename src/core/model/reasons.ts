@@ -45,7 +45,7 @@ export const reasons = {
   'operator-failover':
     'an operator requested a failover to this node (data loss accepted: {acceptLoss}); voters present: {here}; going on without {without}',
   'peer-ahead': '{peer} has more WAL than this node ({theirs} > {ours}); {what}',
-  'nodes-frozen': '{frozen} other node(s) now replicate from this node, after {tookMs} ms',
+  'nodes-frozen': 'now replicating from this node, after {tookMs} ms: {nodes}',
   'election-blocked':
     'not promoted, because commits could be lost: {need} of the synchronous standbys {members} must take part, and only {have} did; waiting for {awaited}',
   'election-left-behind':

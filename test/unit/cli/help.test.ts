@@ -47,6 +47,12 @@ test('the help of every command fits 80 columns', () => {
   for (const command of newProgram().commands) assertFits(command.helpInformation());
 });
 
+test("a command's help lists its own options before connection options and settings", () => {
+  const help = commandNamed('check').helpInformation();
+  assert.deepEqual(help.match(/^\S.*:$/gm), ['Options:', 'Connection options:', 'Settings:']);
+  assert.match(help, /^Options:\n {2}--verbose /m);
+});
+
 test('the examples use only commands and flags that exist', async () => {
   const examples = [...(await pgkeeper(['--help'])).out.matchAll(/^ {2}pgkeeper (\S+) (.*)$/gm)];
   assert.ok(examples.length >= 3);
