@@ -17,8 +17,9 @@ import { sqlFailure } from '../connection/sql-failure.js';
 import { shellWord } from '../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { say } from '../terminal/output.js';
-import { answered, type ClusterPoll, pollCluster } from './cluster-poll.js';
+import { answered, type ClusterPoll, pollAsked, pollCluster } from './cluster-poll.js';
 import { loginOnMaster } from './master-login.js';
+import type { Answered } from './server-poll.js';
 
 type Work<T> = (session: Session) => Promise<T>;
 
@@ -26,20 +27,24 @@ type Work<T> = (session: Session) => Promise<T>;
  * Recognises the error of pgkeeper.refuse_on_standby. That function knows only what the standby has replayed,
  * so the cluster is polled for the current master.
  */
-function isRefusal(error: unknown): boolean {
+export function isRefusal(error: unknown): boolean {
   return error instanceof CommandFailure && /: this server is a standby$/.test(error.message);
 }
 
-/**
- * Like withSession, for work that only the master can do. Without a master, `run` gets the standby's session.
- * If `startsOnStandby` returns true, it gets that session first, and the master's only after a refusal.
- */
-export function onMaster<T>(conninfo: string, run: Work<T>, startsOnStandby?: Work<boolean>): Promise<T> {
+export interface OnMasterOptions {
+  /** If it returns true, the work gets the standby's session first, and the master's only after a refusal. */
+  readonly startsOnStandby?: Work<boolean>;
+  /** Also goes to the master from a standby that is not a registered node. */
+  readonly allowsUnregistered?: boolean;
+}
+
+/** Like withSession, for work that only the master can do. Without a master, `run` gets the standby's session. */
+export function onMaster<T>(conninfo: string, run: Work<T>, options: OnMasterOptions = {}): Promise<T> {
   return withSession(conninfo, async (session) => {
     const { standby, identifier } = await identityOf(session);
     if (!standby) return run(session);
     let refusal: unknown = null;
-    if (await startsOnStandby?.(session)) {
+    if (await options.startsOnStandby?.(session)) {
       try {
         return await run(session);
       } catch (error) {
@@ -61,6 +66,8 @@ export function onMaster<T>(conninfo: string, run: Work<T>, startsOnStandby?: Wo
         "this server is a standby, and from this host its master's address leads to another cluster",
         ['Connect to the master with -h or -d, and run the command there.'],
       );
+    if (options.allowsUnregistered !== true)
+      refuseUnregistered(cluster, await pollAsked(session), ownCall().command);
     const there = await loginOnMaster(session, master.voter.conninfo).catch((error: unknown) => {
       throw error instanceof ConnectionFailure ? loginFailure(cluster, error) : error;
     });
@@ -73,6 +80,20 @@ export function onMaster<T>(conninfo: string, run: Work<T>, startsOnStandby?: Wo
       await there.client.end().catch(() => undefined);
     }
   });
+}
+
+/**
+ * A restored backup has the registry, the system identifier and the node name of its origin. A command that
+ * is meant for such a copy must not change the origin. Only the start time distinguishes the two servers.
+ */
+export function refuseUnregistered(cluster: ClusterPoll, asked: Answered, command: string): void {
+  const { startedAt } = asked.observation;
+  if (cluster.nodes.some((node) => answered(node)?.observation.startedAt === startedAt)) return;
+  const { exitCode, message, hints } = notOnStandby(cluster, command);
+  throw new CommandFailure(exitCode, message, [
+    "This server is not one of that master's registered nodes. It may be a copy that was restored from a backup.",
+    ...hints,
+  ]);
 }
 
 interface Identity {

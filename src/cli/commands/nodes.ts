@@ -47,13 +47,15 @@ export async function runAdd(
   if (unusable !== null)
     throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
   const timeoutMs = timeoutOf(options);
-  return onMaster(conninfoOf(options), async ({ client }) => {
+  const add = async ({ client }: Session): Promise<ExitCode> => {
     // The function sends a NOTICE when it has to wait.
     client.on('notice', ({ message }) => say(message ?? ''));
     await call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, conninfo]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
-  });
+  };
+  // A new standby is not registered yet. add_node refuses a server that does not stream from the master.
+  return onMaster(conninfoOf(options), add, { allowsUnregistered: kind === 'node' });
 }
 
 export interface DelNodeOptions extends NodeOptions {

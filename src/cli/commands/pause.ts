@@ -100,7 +100,7 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
     say(changed ? 'the pause is over' : 'the cluster is not paused');
     return exitCodes.done;
   };
-  return onMaster(conninfoOf(options), resume, hasReplayedPause);
+  return onMaster(conninfoOf(options), resume, { startsOnStandby: hasReplayedPause });
 }
 
 /**

@@ -266,6 +266,11 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       const refused = await setPriority('reader', '7');
       failed(refused, 4, /run this on the master, which is "n1"[\s\S]*login on the master failed/);
       assert.deepEqual(await stored(), []);
+      const dryRun = await pgkeeper(['switchover', '--dry-run', ...socket, '-U', 'reader'], {
+        PGPASSWORD: 'hush',
+      });
+      assert.match(dryRun.err, /checking from this standby/);
+      assert.match(dryRun.out, /would (hand over|be refused)/);
       const done = await setPriority('dba', '7');
       assert.equal(done.code, 0, done.err);
       assert.match(done.err, /^n2 is a standby; going to the master, n1 \(.* as user "pgkeeper"/);

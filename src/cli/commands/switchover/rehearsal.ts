@@ -14,13 +14,14 @@ import {
   pollCluster,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
-import { onMaster } from '../../cluster/on-master.js';
+import { isRefusal, onMaster } from '../../cluster/on-master.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import type { ConnectionOptions } from '../../connection/connection-options.js';
 import { conninfoOf } from '../../connection/connection-options.js';
+import { type Session, withSession } from '../../connection/session.js';
 import { loadRequestOf } from '../../connection/settings-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson } from '../../terminal/output.js';
+import { print, printJson, say } from '../../terminal/output.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { pollPools } from '../check/pools.js';
 
@@ -38,10 +39,16 @@ interface Rehearsal {
 }
 
 export async function rehearse(target: string | null, options: SwitchoverOptions): Promise<ExitCode> {
-  const { cluster, conninfo } = await onMaster(conninfoOf(options), async (session) => ({
+  const poll = async (session: Session) => ({
     cluster: await pollCluster(session),
     conninfo: session.conninfo,
-  }));
+  });
+  // A dry run only reads, so it also serves a role that cannot log in on the master.
+  const { cluster, conninfo } = await onMaster(conninfoOf(options), poll).catch((error: unknown) => {
+    if (!isRefusal(error)) throw error;
+    say('warning: checking from this standby; the switchover itself needs a connection to the master');
+    return withSession(conninfoOf(options), poll);
+  });
   if (cluster === null)
     throw new CommandFailure(exitCodes.refused, 'no node is registered', [
       'On the master: pgkeeper add-node NAME CONNINFO',
