@@ -1,13 +1,12 @@
 /** The cluster in the shape of Patroni's `GET /cluster`. Pure. */
 import { keywordOf } from '../../core/formats/conninfo.js';
-import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { defaultPort } from '../../postgres/node-address.js';
-import { parseListenAddress } from '../../settings/http.js';
 import { answered, type ClusterPoll, type NodePoll } from '../cluster/cluster-poll.js';
 import type { ClusterStatus } from '../cluster/cluster-status.js';
 import type { Answered } from '../cluster/server-poll.js';
 import { statusOf } from '../commands/status.js';
+import { listenerUrlOf } from './listener-url.js';
 
 const unknown = 'unknown';
 
@@ -29,6 +28,7 @@ function memberOf(node: NodePoll, status: ClusterStatus): object {
   const hasLease = status.master === name && status.quorum.held >= status.quorum.needed;
   const isLeader = hasLease && poll?.observation.inRecovery === false;
   const standbyRole = { sync: 'sync_standby', quorum: 'quorum_standby' }[shown?.sync_state ?? ''];
+  const apiUrl = listenerUrlOf(node, '/patroni');
   const isStreaming = poll?.observation.walReceiver?.status === 'streaming';
   return {
     name,
@@ -36,7 +36,8 @@ function memberOf(node: NodePoll, status: ClusterStatus): object {
     state: poll === null ? 'stopped' : isStreaming ? 'streaming' : 'running',
     host,
     port: Number(keywordOf(conninfo, 'port') || defaultPort),
-    ...(poll === null ? {} : { ...apiUrlOf(poll, host), timeline: poll.observation.timeline }),
+    ...(apiUrl === null ? {} : { api_url: apiUrl }),
+    ...(poll === null ? {} : { timeline: poll.observation.timeline }),
     ...(isLeader ? {} : positionsOf(poll, status, shown?.lag_bytes ?? null)),
   };
 }
@@ -61,14 +62,4 @@ function positionsOf(
     receive_lsn: standby === null ? unknown : formatLsn(standby.received),
     replay_lsn: replayed,
   };
-}
-
-/** From the settings of that node's server. A listener on every address gets the node's registered host. */
-function apiUrlOf({ keeperSettings }: Answered, nodeHost: string): object {
-  const address = parseListenAddress(keeperSettings['http_listen'] ?? '');
-  if (address === null) return {};
-  const host = address.host === null || ['0.0.0.0', '::'].includes(address.host) ? nodeHost : address.host;
-  if (host === '' || isSocketHost(host)) return {};
-  const scheme = keeperSettings['http_cert_file'] ? 'https' : 'http';
-  return { api_url: `${scheme}://${host.includes(':') ? `[${host}]` : host}:${address.port}/patroni` };
 }

@@ -1,13 +1,13 @@
 /** What the dashboard shows of a poll. It copies chosen fields only, because a poll holds conninfos. Pure. */
 import { streamsFrom } from '../../../core/detection/suspicion.js';
-import { keywordOf, maskConninfo } from '../../../core/formats/conninfo.js';
+import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
-import { parseListenAddress } from '../../../settings/http.js';
 import { formatBytes } from '../../../text/bytes.js';
 import { answered, type ClusterPoll, holdsCommits, type NodePoll } from '../../cluster/cluster-poll.js';
 import type { ClusterStatus, NodeStatus } from '../../cluster/cluster-status.js';
 import { type Forecast, forecastOf } from '../../cluster/forecast.js';
 import { statusOf } from '../../commands/status.js';
+import { listenerUrlOf } from '../listener-url.js';
 import { healthOf } from './health.js';
 import { withRemedy } from './remedies.js';
 
@@ -70,7 +70,7 @@ function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): 
     timeline: node.timeline,
     lsn: node.lsn,
     voteFor: node.lease,
-    dashboard: polled === undefined ? null : dashboardOf(polled),
+    dashboard: polled === undefined ? null : listenerUrlOf(polled, '/ui'),
   };
 }
 
@@ -95,24 +95,6 @@ function upstreamOf({ nodes }: ClusterPoll, name: string, polled: NodePoll | und
       answered(node)?.observation.replication.some((row) => row.name === name && row.state === 'streaming'),
     ) ?? others.find(({ voter }) => own !== undefined && streamsFrom(own, voter));
   return sender?.voter.name ?? null;
-}
-
-/** Known only if http_listen is among the server's settings. A flag of the worker does not show there. */
-function dashboardOf(node: NodePoll): string | null {
-  const settings = answered(node)?.keeperSettings;
-  const listen = parseListenAddress(settings?.['http_listen'] ?? '');
-  if (listen === null || node.voter.kind === 'witness') return null;
-  const { conninfo } = node.voter;
-  const registered = keywordOf(conninfo, 'host') || keywordOf(conninfo, 'hostaddr') || '';
-  const host = listen.host === null || ['0.0.0.0', '::'].includes(listen.host) ? registered : listen.host;
-  // On a remote node, a loopback address would lead the browser to its own host.
-  if (!/^[\w.:-]+$/.test(host) || (isLoopback(host) && !isLoopback(registered))) return null;
-  const scheme = settings?.['http_cert_file'] ? 'https' : 'http';
-  return `${scheme}://${host.includes(':') ? `[${host}]` : host}:${listen.port}/ui`;
-}
-
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.');
 }
 
 function takeoverOf(forecast: Forecast): Takeover {
