@@ -22,7 +22,7 @@ export interface NodeSource {
   /** The node at this moment. */
   readonly view: () => NodeView;
   readonly clusterName: () => string;
-  /** Runs a turn of the worker's loop, and returns whether it completed. */
+  /** False once the worker stops. A hung worker gives no answer, because it shares the event loop. */
   readonly isLive: () => boolean;
   readonly version: string;
 }

@@ -224,6 +224,15 @@ export async function queryWithDeadline(
   }
 }
 
+/**
+ * The argument of a SET that ends a statement on the server, soon after the client's deadline has passed. A
+ * backend that waits for a lock does not notice a closed socket, so repeated reads would use up
+ * max_connections.
+ */
+export function backstopFor(deadlineMs: number): string {
+  return `statement_timeout = ${Math.ceil(deadlineMs) + 1000}`;
+}
+
 /** Runs `work` on a new connection. Always closes the connection afterwards, without waiting for that. */
 export async function withClient<T>(
   conninfo: string,

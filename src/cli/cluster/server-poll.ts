@@ -3,7 +3,7 @@ import type pg from 'pg';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
-import { queryWithDeadline } from '../../postgres/connect.js';
+import { backstopFor, queryWithDeadline } from '../../postgres/connect.js';
 import { observeBy } from '../../postgres/poll.js';
 import {
   type Neighbours,
@@ -143,7 +143,9 @@ export async function pollServer(
   const ask = (text: string, values: readonly unknown[] = []) =>
     queryWithDeadline(client, text, values, deadlineMs);
   // Use one snapshot, so that cluster_state and the other tables agree.
-  await ask('begin isolation level repeatable read, read only; savepoint observed');
+  await ask(
+    `begin isolation level repeatable read, read only; set local ${backstopFor(deadlineMs)}; savepoint observed`,
+  );
   try {
     const seen = await observe(client, withRegistry, witness, deadlineMs);
     // Reading the fork point of such a server fails, and aborts the transaction, if this role may not read files.

@@ -3,7 +3,7 @@
  * from the worker's memory: reading the data directory would block the event loop on a stalled disk.
  */
 import { maskConninfo } from '../../core/formats/conninfo.js';
-import { discardClient, withClient } from '../../postgres/connect.js';
+import { backstopFor, discardClient, withClient } from '../../postgres/connect.js';
 import { classifyFailure } from '../../postgres/failure.js';
 import { failureText } from '../connection/failure-text.js';
 import type { Session } from '../connection/session.js';
@@ -21,6 +21,8 @@ export type Read<T> =
 const connectTimeoutMs = 2000;
 /** Bounds the statements that have no deadline of their own. */
 const sessionMs = 10_000;
+/** The longest deadline that a read may give a statement. */
+export const readDeadlineMs = 4000;
 
 /** Tries `nodes` in their order. Never rejects. */
 export async function readFromAny<T>(
@@ -42,6 +44,7 @@ function readFrom<T>(conninfo: string, read: (session: Session) => Promise<T>): 
   return withClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs }, async (client) => {
     const timer = setTimeout(() => discardClient(client), sessionMs).unref();
     try {
+      await client.query(`set ${backstopFor(readDeadlineMs)}`);
       return await read({ client, conninfo });
     } finally {
       clearTimeout(timer);

@@ -7,15 +7,14 @@ import { readHistory } from '../../postgres/history.js';
 import { readServerDetails } from '../../postgres/server-details.js';
 import type { ClusterPoll } from '../cluster/cluster-poll.js';
 import { statusOf } from '../commands/status.js';
-import { type NodeAddress, readFromAny } from './any-node.js';
-import { type ClusterSnapshot, type Snapshot, snapshotKeepMs } from './cluster-snapshot.js';
+import { type NodeAddress, readDeadlineMs, readFromAny } from './any-node.js';
+import { type ClusterSnapshot, snapshotKeepMs } from './cluster-snapshot.js';
 import type { RouteSources } from './http-routes.js';
 import { patroniCluster } from './patroni-cluster.js';
 import { patroniHistory } from './patroni-history.js';
 
 /** /patroni waits this long for the local server, and then answers without the details. */
 const detailsMs = 1000;
-const historyMs = 4000;
 
 export function clusterRoutes(
   sources: RouteSources,
@@ -35,18 +34,12 @@ export function clusterRoutes(
   ]);
 }
 
-/** Shapes each poll once, since many waiting requests are answered in one turn of the event loop. */
 function snapshotRoute(snapshot: ClusterSnapshot, shape: (cluster: ClusterPoll) => unknown): Route {
-  const answers = new WeakMap<Snapshot, Answer>();
   return {
     isOpen: false,
-    answer: async () => {
-      const latest = await snapshot.latest();
-      if (latest.kind === 'none') return textAnswer(503, latest.reason);
-      const answer = answers.get(latest) ?? jsonAnswer(shape(latest.cluster));
-      answers.set(latest, answer);
-      return answer;
-    },
+    answer: snapshot.shaped((latest) =>
+      latest.kind === 'none' ? textAnswer(503, latest.reason) : jsonAnswer(shape(latest.cluster)),
+    ),
   };
 }
 
@@ -67,7 +60,9 @@ function nodeRoute({ view, settings, clusterName, version }: RouteSources): Rout
 }
 
 async function historyAnswer(servers: readonly NodeAddress[]): Promise<Answer> {
-  const read = await readFromAny(servers, ({ client }) => readHistory(client, { deadlineMs: historyMs }));
+  const read = await readFromAny(servers, ({ client }) =>
+    readHistory(client, { deadlineMs: readDeadlineMs }),
+  );
   if (read.kind === 'failed') return textAnswer(503, read.reason);
   const history = read.value;
   return history.kind === 'history'

@@ -22,6 +22,20 @@ export class ClusterSnapshot {
   constructor(nodes: () => readonly NodeAddress[]) {
     this.latest = sharedRead(() => poll(nodes()), snapshotKeepMs);
   }
+
+  /**
+   * Like `latest`, and calls `shape` once for each poll. All requests that waited for a slow poll are answered
+   * in one turn of the event loop, which also renews the lease.
+   */
+  shaped<T extends object>(shape: (snapshot: Snapshot) => T): () => Promise<T> {
+    const results = new WeakMap<Snapshot, T>();
+    return async () => {
+      const latest = await this.latest();
+      const result = results.get(latest) ?? shape(latest);
+      results.set(latest, result);
+      return result;
+    };
+  }
 }
 
 async function poll(nodes: readonly NodeAddress[]): Promise<Snapshot> {

@@ -138,7 +138,8 @@ class Daemon {
     this.#http = new HttpService(
       {
         view: () => this.#worker.view(),
-        isLive: () => this.#worker.takesTurns(),
+        // A request must not run a turn: the listener would catch the error of a broken invariant.
+        isLive: () => !this.#stopping,
         clusterName: () => this.#settings.clusterName || 'pgkeeper',
         version: programVersion(),
         tally: this.#tally,

@@ -3,13 +3,12 @@ import { maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Change, type LagSample, type Listing, lagIntervals } from '../../../http/dashboard/data.js';
 import { changeReasons, type MasterChange, readHistory } from '../../../postgres/history.js';
 import { readLagHistory } from '../../../postgres/lag-history.js';
-import { type NodeAddress, readFromAny } from '../any-node.js';
+import { type NodeAddress, readDeadlineMs, readFromAny } from '../any-node.js';
 
-const deadlineMs = 4000;
 const mostChanges = 10;
 
 export async function changesFrom(servers: readonly NodeAddress[]): Promise<Listing<Change>> {
-  const options = { deadlineMs, limit: mostChanges, steps: true };
+  const options = { deadlineMs: readDeadlineMs, limit: mostChanges, steps: true };
   const read = await readFromAny(servers, ({ client }) => readHistory(client, options));
   if (read.kind === 'failed') return { items: [], note: `No history: ${read.reason}.` };
   if (read.value.kind === 'unavailable') return { items: [], note: `No history: ${read.value.message}.` };
@@ -43,7 +42,7 @@ export async function lagFrom(
   servers: readonly NodeAddress[],
   periodMs: number,
 ): Promise<Listing<LagSample>> {
-  const options = { deadlineMs, periodMs, points: lagIntervals };
+  const options = { deadlineMs: readDeadlineMs, periodMs, points: lagIntervals };
   const read = await readFromAny(servers, ({ client }) => readLagHistory(client, options));
   if (read.kind === 'failed') return { items: [], note: `Live samples only: ${read.reason}.` };
   if (read.value.kind === 'unavailable')

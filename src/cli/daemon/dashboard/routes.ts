@@ -4,7 +4,7 @@ import { pageRoute } from '../../../http/dashboard/page.js';
 import { jsonAnswer, type Route, type Routes, textAnswer } from '../../../http/route.js';
 import { sharedRead } from '../../../http/shared-read.js';
 import type { NodeAddress } from '../any-node.js';
-import type { ClusterSnapshot } from '../cluster-snapshot.js';
+import type { ClusterSnapshot, Snapshot } from '../cluster-snapshot.js';
 import type { RouteSources } from '../http-routes.js';
 import { overviewOf } from './overview.js';
 import { changesFrom, lagFrom } from './records.js';
@@ -30,14 +30,13 @@ export function dashboardRoutes(
     textAnswer(400, `range must be one of: ${[...lagByRange.keys()].join(', ')}`);
   return new Map([
     ['/ui', pageRoute()],
-    ['/ui/data', { isOpen: false, answer: async () => jsonAnswer(await overview(node, snapshot)) }],
+    ['/ui/data', { isOpen: false, answer: snapshot.shaped((latest) => jsonAnswer(overview(node, latest))) }],
     ['/ui/history', { isOpen: false, answer: history }],
     ['/ui/lag', { isOpen: false, answer: lag }],
   ]);
 }
 
-async function overview(node: RouteSources, snapshot: ClusterSnapshot): Promise<Overview> {
-  const latest = await snapshot.latest();
+function overview(node: RouteSources, latest: Snapshot): Overview {
   const source = { node: node.view().name, clusterName: node.settings().clusterName, version: node.version };
   if (latest.kind === 'polled') return { ...source, at: latest.at.getTime(), ...overviewOf(latest.cluster) };
   const text = `The cluster cannot be shown: ${latest.reason}.`;
