@@ -101,7 +101,7 @@ function unknownNameFindings(
       name,
       'registry',
       `no node is registered as ${name}; the nodes are ${known}`,
-      `on the master: pgkeeper add-node ${name} CONNINFO`,
+      `pgkeeper add-node ${name} CONNINFO`,
     ),
   ];
 }

@@ -99,7 +99,7 @@ function witnessFindings(cluster: ClusterPoll): readonly Finding[] {
           name,
           'witness',
           `a different server answers at its address (timeline ${observation.timeline}, address ${observation.address || 'a local socket'}): its vote does not count`,
-          `on the master: pgkeeper add-witness under another name, then pgkeeper del-witness ${name}`,
+          `pgkeeper add-witness under another name, then pgkeeper del-witness ${name}`,
         ),
       ];
     if (!registry.voters.some((voter) => voter.name === name))

@@ -176,7 +176,7 @@ function finish(
   if (registered === null) {
     const place = configFile === null ? `-D ${dataDirectory}` : `its service (configuration: ${configFile})`;
     say(
-      `next: start the server (${place}) and its worker, then pgkeeper add-node ${name} on the master, if it is not registered already`,
+      `next: start the server (${place}) and its worker, then pgkeeper add-node ${name} CONNINFO, if it is not registered already`,
     );
   } else say(registered.sentence);
   if (options.json === true)

@@ -93,7 +93,7 @@ function unknownAddress(): CommandFailure {
   return new CommandFailure(
     exitCodes.usage,
     'cannot determine the address at which the other nodes reach this one',
-    ['Give it with --conninfo, or register it with pgkeeper add-node on the master.'],
+    ['Give it with --conninfo, or register it with pgkeeper add-node.'],
   );
 }
 

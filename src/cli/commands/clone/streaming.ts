@@ -26,7 +26,7 @@ export async function untilStreaming({ name, poll, ...patience }: Streaming): Pr
   const stream = await whileItGetsOn(patience, pollMs, poll);
   if (stream !== null) return stream;
   throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream; it was not registered`, [
-    'Its server log says why; then: pgkeeper add-node on the master.',
+    'Its server log says why; then register it with pgkeeper add-node.',
   ]);
 }
 

@@ -137,5 +137,5 @@ export async function streamsUnder(source: string, name: string, boundMs: number
  */
 export function nextStep(name: string, registry: Registry | null): string {
   if (registry === null || registry.nodes.some((node) => node.name === name)) return 'start its worker now';
-  return `${name} is no longer a node of this cluster. To add it, on the master: pgkeeper add-node ${name} CONNINFO. Then start its worker`;
+  return `${name} is no longer a node of this cluster. To add it: pgkeeper add-node ${name} CONNINFO. Then start its worker`;
 }
