@@ -113,7 +113,7 @@ export class ServiceManager {
    * Logs only the first failure. Stops sending if systemd-notify is missing; other failures may be transient.
    */
   #fail({ why, isMissing }: Failure): void {
-    if (!this.#failed) this.#log(`systemd cannot be told of this worker: ${why}`);
+    if (!this.#failed) this.#log(`could not notify systemd: ${why}`);
     this.#failed = true;
     this.#missing = isMissing;
     if (isMissing) this.#queue.splice(0);

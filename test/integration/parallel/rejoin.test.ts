@@ -226,7 +226,10 @@ describe('rejoining as a standby', { concurrency: false }, () => {
     const wall = Date.now();
     standby.worker.start();
     const refused = await standby.worker.untilDecision('server-start-failed', wall, 60_000);
-    assert.match(refused.msg, /is the master of epoch \d+, and this node has followed one of epoch 99/);
+    assert.match(
+      refused.msg,
+      /is the master of epoch \d+, and this node has already followed a master of epoch 99/,
+    );
     control.follow(followed);
     const { fields } = await standby.worker.untilDecision('server-started', wall, 60_000);
     assert.match(String(fields['detail']), new RegExp(`fresh copy of ${master.name}`));

@@ -138,7 +138,7 @@ describe('the worker under a service manager', { concurrency: false, skip: why ?
     await delay(2 * watchdogMs);
     const warnings = logOf(worker.logPath)
       .slice(before)
-      .match(/systemd cannot be warnings of this worker/g);
+      .match(/could not notify systemd/g);
     assert.equal(warnings?.length, 1);
     assert.ok(worker.isRunning());
   });
