@@ -7,6 +7,7 @@ import {
   unavailable,
   unavailableBy,
 } from './optional-objects.js';
+import { upkeepLimitsSql } from './upkeep.js';
 
 /** The largest values among the samples of one step. They are null while the standby is disconnected. */
 export interface LagPoint {
@@ -109,10 +110,7 @@ export interface LagUpkeep {
 export async function maintainLagHistory(client: pg.Client, upkeep: LagUpkeep): Promise<Unavailable | null> {
   const query = queriesWithin(client, upkeep.deadlineMs);
   try {
-    await query(
-      `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${upkeep.deadlineMs}`,
-      [],
-    );
+    await query(upkeepLimitsSql(upkeep.deadlineMs), []);
     const [access] = await query<{ readonly granted: boolean }>(accessSql, []);
     if (access?.granted !== true)
       return unavailable(

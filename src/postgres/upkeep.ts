@@ -46,10 +46,13 @@ export async function runUpkeep(
   };
 }
 
-/** Does not wait for standbys, and waits at most 100 ms for a lock. */
+/** Settings for a housekeeping write: it does not wait for standbys, and waits at most 100 ms for a lock. */
+export function upkeepLimitsSql(deadlineMs: number): string {
+  return `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${deadlineMs}`;
+}
+
 async function deleteOld(client: pg.Client, retentionMs: number, deadlineMs: number): Promise<number> {
-  const limits = `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${deadlineMs}`;
-  await queryWithDeadline(client, limits, [], deadlineMs);
+  await queryWithDeadline(client, upkeepLimitsSql(deadlineMs), [], deadlineMs);
   const deleted = await queryWithDeadline(client, deleteSql, [retentionMs], deadlineMs);
   return deleted.rowCount ?? 0;
 }

@@ -1,5 +1,5 @@
 /** The cluster in the shape of Patroni's `GET /cluster`. Pure. */
-import { keywordOf } from '../../core/formats/conninfo.js';
+import { addressOf } from '../../core/detection/suspicion.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { defaultPort } from '../../postgres/node-address.js';
 import { answered, type ClusterPoll, type NodePoll } from '../cluster/cluster-poll.js';
@@ -23,7 +23,7 @@ export function patroniCluster(cluster: ClusterPoll, scope: string): object {
 function memberOf(node: NodePoll, status: ClusterStatus): object {
   const { name, conninfo } = node.voter;
   const poll = answered(node);
-  const host = keywordOf(conninfo, 'host') || keywordOf(conninfo, 'hostaddr') || '';
+  const { host, port } = addressOf(conninfo) ?? { host: '', port: Number(defaultPort) };
   const shown = status.nodes.find((one) => one.name === name);
   const hasLease = status.master === name && status.quorum.held >= status.quorum.needed;
   const isLeader = hasLease && poll?.observation.inRecovery === false;
@@ -35,7 +35,7 @@ function memberOf(node: NodePoll, status: ClusterStatus): object {
     role: isLeader ? 'leader' : (standbyRole ?? 'replica'),
     state: poll === null ? 'stopped' : isStreaming ? 'streaming' : 'running',
     host,
-    port: Number(keywordOf(conninfo, 'port') || defaultPort),
+    port,
     ...(apiUrl === null ? {} : { api_url: apiUrl }),
     ...(poll === null ? {} : { timeline: poll.observation.timeline }),
     ...(isLeader ? {} : positionsOf(poll, status, shown?.lag_bytes ?? null)),

@@ -50,6 +50,10 @@ export function isSocketHost(host: string): boolean {
   return host.startsWith('/') || host.startsWith('@');
 }
 
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || host.startsWith('127.');
+}
+
 function isInteger(text: string): boolean {
   return /^[ \t-\r]*[+-]?\d+[ \t-\r]*$/.test(text) && Math.abs(Number(text)) < 2 ** 31;
 }

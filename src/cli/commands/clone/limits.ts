@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { isLoopback } from '../../../core/formats/conninfo-rules.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import type { CloneTarget } from './target.js';
 import { refused } from './target.js';
@@ -51,7 +52,6 @@ export function refuseLowLimits(limits: readonly Limit[], copy: CopyConfiguratio
 }
 
 const everywhere: ReadonlySet<string> = new Set(['*', '0.0.0.0', '::']);
-const isLoopback = (host: string) => host === 'localhost' || host === '::1' || host.startsWith('127.');
 
 /**
  * Refuses a listen_addresses under which the other nodes could not reach the copy. `address` is this host as
