@@ -5,7 +5,7 @@
 // also run on the oldest and the newest one, from conda-forge. The simulation runs in the background.
 import { spawnSync } from 'node:child_process';
 import { statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { readArguments } from './arguments.mjs';
 import { keepServersInMemory } from './memory-folder.mjs';
 import { measurePace } from './pace.mjs';
@@ -49,7 +49,22 @@ const largestFirst = (a, b) => statSync(b).size - statSync(a).size;
  * These run only with --all, --bin or a pattern. They are long, and seldom affected by a change or covered by
  * the fault suite.
  */
-const isRare = /(long-history|tablespaces|partitions)\.test\.js$/;
+const rareFiles = [
+  'advice',
+  'archive',
+  'archive-gap',
+  'boot',
+  'lags-and-history',
+  'long-history',
+  'master-history',
+  'missing-wal',
+  'operator-mistakes',
+  'partitions',
+  'pgbouncer',
+  'session-defaults',
+  'tablespaces',
+];
+const isRare = (file) => rareFiles.includes(basename(file, '.test.js'));
 /** Tests that also run without pg_rewind and pg_basebackup, where data is copied by other means. */
 const isCopying = all ? /(copy-source|clone|rejoin|switchover)\.test\.js$/ : /copy-source\.test\.js$/;
 /** The options of a round on real servers. The timeout applies to each file. */
@@ -105,7 +120,7 @@ else {
   keepServersInMemory();
   const servers = given === null ? await findServers() : [[given, given]];
   for (const [i, [title, folder]] of servers.entries()) {
-    const isChosen = (file) => !isUsual || (!isRare.test(file) && (i === 0 || dependsOnVersion.test(file)));
+    const isChosen = (file) => !isUsual || (!isRare(file) && (i === 0 || dependsOnVersion.test(file)));
     for (const group of groups) {
       const files = filesIn(join('integration', group.folder), pattern).filter(isChosen).sort(largestFirst);
       await round(`${group.title}: ${title}`, files, {

@@ -7,8 +7,9 @@ import { everything, quick } from '../support/part.js';
 import { allScenarios } from './scenarios/all-scenarios.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-/** A quick run stops at the first seed on which the script unfolds. */
+/** Without --all, a scenario stops once its script has unfolded on enough seeds. */
 const triedSeeds = everything ? seeds : seeds.slice(0, 5);
+const enoughSeeds = quick ? 1 : everything ? seeds.length : 2;
 /** On this many seeds another node may act sooner than the script expects. Only the end state is checked then. */
 const missedAtMost = everything ? 3 : 2;
 
@@ -32,13 +33,14 @@ for (const scenario of allScenarios) {
   const { name, knownGap } = scenario;
   test(name, (context) => {
     const missedRuns: string[] = [];
+    let unfolded = 0;
     for (const seed of triedSeeds.filter((each) => !knownGap?.seeds.includes(each))) {
       const { failure, missed } = perform(scenario, seed, Worker);
       assert.equal(failure, null, `seed ${seed}: ${failure}`);
       if (missed !== null) {
         missedRuns.push(`seed ${seed}: ${missed}`);
         context.diagnostic(`the script of "${name}" did not unfold on seed ${seed}: ${missed}`);
-      } else if (quick) break;
+      } else if (++unfolded === enoughSeeds) break;
     }
     assert.ok(missedRuns.length <= missedAtMost, missedRuns.join(' | '));
   });

@@ -9,7 +9,7 @@ import type { Lsn } from '../formats/lsn.js';
 import { mustBeRemade } from '../history/ranking.js';
 import { canSpare, heldVoters, letLeave, tryVotes } from '../lease/lease.js';
 import { outvotedBy } from '../lease/outvoted.js';
-import { rowInForce, tellWitnesses } from '../lease/witness.js';
+import { rowInForce, writeToWitnesses } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
 import type { Command, SyncRow } from '../model/effects.js';
@@ -237,7 +237,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   watchArchiveReaders(k, turn, 3 + Math.min(250, (k.now - e.phaseAt) / 10));
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);
   // A witness has no WAL, so it gets the cluster state only when k members have all WAL up to it.
-  if (isKept) tellWitnesses(k, turn, row);
+  if (isKept) writeToWitnesses(k, turn, row);
   if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e)) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
     enterPhase(k, e, 'names');

@@ -5,7 +5,7 @@
  */
 
 import { livingMaster, ownLink, votersOf } from '../links/links.js';
-import { knowsOwnRow } from '../links/local-cluster-state.js';
+import { trustsLocalClusterState } from '../links/local-cluster-state.js';
 import { note, send, type Turn } from '../links/turn.js';
 import type { Master, SeenPause } from '../model/master-state.js';
 import { handoverIn, isPauseEstablished, pauseOf } from '../model/plan.js';
@@ -115,5 +115,5 @@ function inDoubt({ now }: Keeper, epoch: number): SeenPause {
  * a commit that outlives its client keeps it (P30).
  */
 function isDoubtOver(k: Keeper, doubtedAt: number | undefined): boolean {
-  return doubtedAt !== undefined && ownLink(k).obsAt > doubtedAt && knowsOwnRow(k);
+  return doubtedAt !== undefined && ownLink(k).obsAt > doubtedAt && trustsLocalClusterState(k);
 }

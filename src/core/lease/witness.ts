@@ -44,7 +44,7 @@ export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
  * else, and a later candidate will believe it. A witness with a higher ballot is skipped, because that
  * election was decided without this cluster state.
  */
-export function tellWitnesses(k: Keeper, turn: Turn, row: Registry): void {
+export function writeToWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   for (const link of heldWitnesses(k)) {
     const kept = link.obs?.registry ?? null;
     if (!isIdle(link) || (kept !== null && compareRegistry(kept, row) >= 0)) continue;

@@ -18,7 +18,7 @@ export function ingestOwnRow(k: Keeper, { voter, command, answer }: Arrived): vo
   if (writesRow(command) || (isRead && k.own.vote !== null)) k.rowInDoubt = false;
 }
 
-export function knowsOwnRow({ own, rowInDoubt }: Keeper): boolean {
+export function trustsLocalClusterState({ own, rowInDoubt }: Keeper): boolean {
   if (own.vote === null || !seenSince(own, own.vote.grantedAt)) return false;
   return !(rowInDoubt && own.obs?.isRemembered === true);
 }

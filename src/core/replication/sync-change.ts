@@ -4,7 +4,7 @@
  */
 
 import type { Lsn } from '../formats/lsn.js';
-import { tellWitnesses } from '../lease/witness.js';
+import { writeToWitnesses } from '../lease/witness.js';
 import { observe, ownLink } from '../links/links.js';
 import { unanswered } from '../links/local-cluster-state.js';
 import { due, isIdle, note, send, type Turn, wake } from '../links/turn.js';
@@ -97,7 +97,7 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
     });
   } else if (change.phase === 'establish' && change.lsn !== null) {
     const row = registryOf(k);
-    if (mayBeKept(k, change, change.lsn)) tellWitnesses(k, turn, row);
+    if (mayBeKept(k, change, change.lsn)) writeToWitnesses(k, turn, row);
     if (!isEstablished(k, change.lsn, change.since, row)) {
       observe(k, turn, link, 5, awaitFlush(k, change.lsn, change.target));
       return;

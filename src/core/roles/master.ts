@@ -20,7 +20,7 @@ import {
 } from '../lease/lease.js';
 import { isLeftOver, isOutvoted, outvotedBy } from '../lease/outvoted.js';
 import { endPause, goesOnPaused, isLeftAlone } from '../lease/pause.js';
-import { tellWitnesses } from '../lease/witness.js';
+import { writeToWitnesses } from '../lease/witness.js';
 import {
   everybody,
   heartbeatMs,
@@ -31,7 +31,7 @@ import {
   voterNamed,
   votersOf,
 } from '../links/links.js';
-import { knowsOwnRow } from '../links/local-cluster-state.js';
+import { trustsLocalClusterState } from '../links/local-cluster-state.js';
 import { due, note, send, type Turn, wake } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Master } from '../model/master-state.js';
@@ -103,12 +103,12 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   if (own.obs === null || !seenSince(own, m.since)) return;
   // A commit of this worker can outlive its session, and keeps that session's vote until it ends. So the
   // cluster state read here may be stale until the worker holds the local vote again.
-  if (votersOf(k).length > 1 && !knowsOwnRow(k)) return;
+  if (votersOf(k).length > 1 && !trustsLocalClusterState(k)) return;
   if (own.obs.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
   endPause(k, turn);
   watchArchiveReaders(k, turn, 250);
   trackEstablished(k, turn, m, own.obs);
-  if (own.obs.registry !== null && mayWitnessesHave(k, m)) tellWitnesses(k, turn, own.obs.registry);
+  if (own.obs.registry !== null && mayWitnessesHave(k, m)) writeToWitnesses(k, turn, own.obs.registry);
   if (decideHandover(k, turn, m, own.obs)) return;
   if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.obs);
   m.holdProven = false;

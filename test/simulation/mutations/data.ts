@@ -134,8 +134,8 @@ export const mutationsOfData: readonly Mutation[] = [
       },
       {
         file: 'core/election/new-epoch.js',
-        find: 'if (isKept)\n        tellWitnesses',
-        replace: 'tellWitnesses',
+        find: 'if (isKept)\n        writeToWitnesses',
+        replace: 'writeToWitnesses',
       },
       {
         file: 'core/election/new-epoch.js',

@@ -91,7 +91,11 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
   {
     name: 'a witness gets the cluster state before k members of R have flushed it',
     schedule: 'A1',
-    replacements: one('core/election/new-epoch.js', 'if (isKept)\n        tellWitnesses', 'tellWitnesses'),
+    replacements: one(
+      'core/election/new-epoch.js',
+      'if (isKept)\n        writeToWitnesses',
+      'writeToWitnesses',
+    ),
     scenario: 'A1 the new epoch names a member that has not received',
     caughtBy: ['S2', 'S4'],
   },

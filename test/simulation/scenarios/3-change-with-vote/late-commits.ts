@@ -62,7 +62,11 @@ export const lateCommits: readonly Scenario[] = [
     },
     without: {
       rule: 'a master changes nothing before it has its local vote again',
-      replacements: one('core/roles/master.js', 'if (votersOf(k).length > 1 && !knowsOwnRow(k)', 'if (false'),
+      replacements: one(
+        'core/roles/master.js',
+        'if (votersOf(k).length > 1 && !trustsLocalClusterState(k)',
+        'if (false',
+      ),
       shows: /^S[24]: /,
     },
   },

@@ -65,7 +65,7 @@ export const witnesses: readonly Scenario[] = [
     without: {
       rule: 'an epoch is established, and sent to the witnesses, only when its members of R have flushed it',
       replacements: [
-        ...one('core/election/new-epoch.js', 'if (isKept)\n        tellWitnesses', 'tellWitnesses'),
+        ...one('core/election/new-epoch.js', 'if (isKept)\n        writeToWitnesses', 'writeToWitnesses'),
         ...one(
           'core/election/new-epoch.js',
           'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
