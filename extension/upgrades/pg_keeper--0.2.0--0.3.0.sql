@@ -1024,6 +1024,24 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.warn_without_worker(node_name text, conninfo text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if pgkeeper.ask(conninfo, $query$
+    select exists (select from pg_catalog.pg_stat_activity a
+                   where a.application_name like 'pgkeeper T=%'
+                     and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user
+                          or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')))::text
+    $query$, 2000) ->> 'answer' = 'false' then
+    raise warning 'no worker runs beside node "%", so automatic failover does not cover it yet', node_name
+      using hint = 'On the host of that node, run "systemctl enable --now pgkeeper" or "pgkeeper worker -D DATA_DIRECTORY". '
+                   'Then run "pgkeeper status".';
+  end if;
+end
+$$;
+
 create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -1043,6 +1061,8 @@ declare
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
   if done is not null then
+    -- dblink does not pass on the warning of the second session.
+    perform pgkeeper.warn_without_worker(node_name, conninfo);
     return done::boolean;
   end if;
   if conninfo is null or btrim(conninfo) = '' then
@@ -1096,6 +1116,7 @@ begin
     raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
       using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
   end if;
+  perform pgkeeper.warn_without_worker(node_name, conninfo);
 
   perform from pgkeeper.cluster_state c for update;
   if first then
@@ -2019,6 +2040,8 @@ comment on function pgkeeper.refuse_beside_lost_node() is
 comment on function pgkeeper.check_standby_node(text, text, jsonb) is
   'Refuses a node that is not a streaming standby of this server.';
 
+comment on function pgkeeper.warn_without_worker(text, text) is 'Raises a warning if no worker is connected to that server.';
+
 comment on function pgkeeper.add_node(text, text) is
   'Registers a node. The first node must be this server, the master. Each later node must be a standby that streams from it under that name.';
 
@@ -2092,6 +2115,8 @@ revoke all on function pgkeeper.repeat_in_own_session(text) from public;
 
 revoke all on function pgkeeper.begin_change(text, text) from public;
 
+revoke all on function pgkeeper.warn_without_worker(text, text) from public;
+
 -- Roles that may use an old object of the kind may use the new one.
 do $do$
 declare
@@ -2110,7 +2135,8 @@ begin
                  ('function', 'pgkeeper.check_conninfo(text, text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.link_copy_logging(text, timestamptz)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.repeat_in_own_session(text)', 'pgkeeper.next_version(bigint)'),
-                 ('function', 'pgkeeper.begin_change(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+                 ('function', 'pgkeeper.begin_change(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.warn_without_worker(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end

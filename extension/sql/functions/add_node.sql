@@ -24,6 +24,8 @@ declare
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
   if done is not null then
+    -- dblink does not pass on the warning of the second session.
+    perform pgkeeper.warn_without_worker(node_name, conninfo);
     return done::boolean;
   end if;
   if conninfo is null or btrim(conninfo) = '' then
@@ -77,6 +79,7 @@ begin
     raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
       using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
   end if;
+  perform pgkeeper.warn_without_worker(node_name, conninfo);
 
   perform from pgkeeper.cluster_state c for update;
   if first then

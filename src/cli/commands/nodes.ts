@@ -48,8 +48,12 @@ export async function runAdd(
     throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
   const timeoutMs = timeoutOf(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
-    // The function sends a NOTICE when it has to wait.
-    client.on('notice', ({ message }) => say(message ?? ''));
+    // The function sends a NOTICE when it has to wait, and a WARNING if the node has no worker.
+    client.on('notice', ({ code, message = '', hint }) => {
+      // SQLSTATE class 01 is a warning. The severity is translated, so it cannot be compared.
+      say(code?.startsWith('01') ? `warning: ${message}` : message);
+      if (hint !== undefined) say(hint);
+    });
     await call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, conninfo]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
