@@ -25,6 +25,17 @@ export function installDependencies() {
 }
 
 /**
+ * Installs the dependencies if npm has not done so: before `npm pack` in a fresh clone, and in a global
+ * install from git. The options override those that the outer npm command passes on in the environment.
+ */
+export function installBuildTools() {
+  if (existsSync(join(root, 'node_modules', 'esbuild'))) return;
+  const here = ['--global=false', '--location=project', `--prefix=${root}`, '--dry-run=false'];
+  // Without --ignore-scripts, npm would run `prepare` again.
+  run('npm', ['ci', ...here, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+}
+
+/**
  * Loads src/process/find-postgres.ts. It is bundled separately, because it is needed before the compilation.
  */
 async function loadFindPostgres() {
