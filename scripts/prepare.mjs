@@ -1,5 +1,5 @@
 // npm's `prepare` step: builds dist/. npm runs it before it packs the project, also for an install from git.
-import { installBuildTools, build, root } from './setup.mjs';
+import { build, installBuildTools, root } from './setup.mjs';
 
 const { npm_config_global, npm_config_location, npm_config_install_links } = process.env;
 const isGlobal = npm_config_global === 'true' || npm_config_location === 'global';

@@ -32,7 +32,15 @@ export function installBuildTools() {
   if (existsSync(join(root, 'node_modules', 'esbuild'))) return;
   const here = ['--global=false', '--location=project', `--prefix=${root}`, '--dry-run=false'];
   // Without --ignore-scripts, npm would run `prepare` again.
-  run('npm', ['ci', ...here, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+  run('npm', [
+    'ci',
+    ...here,
+    '--include=dev',
+    '--ignore-scripts',
+    '--no-audit',
+    '--no-fund',
+    '--loglevel=error',
+  ]);
 }
 
 /**

@@ -1,0 +1,54 @@
+// Assembles the folder that every package contains: the program, its runtime, its libraries and its files.
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../setup.mjs';
+import { copy, output, write } from './files.mjs';
+import { licenceOf, productionLibraries, runtimeFilesOf } from './libraries.mjs';
+import { manifest, template } from './project.mjs';
+
+/** The name under which each shell looks for the completion of pgkeeper. */
+export const completionFiles = { bash: 'pgkeeper', zsh: '_pgkeeper', fish: 'pgkeeper.fish' };
+
+/** Joins the extension's script as extension/Makefile does, so that a host needs no make. */
+function writeExtensionScript(folder) {
+  const read = (name) => readFileSync(join(folder, name), 'utf8');
+  const extensionVersion = /^default_version = '(.*)'$/m.exec(read('pg_keeper.control'))[1];
+  const parts = read('sql/parts.list')
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('#'));
+  const sql = [...parts, 'extension_only.sql'].map((part) => read(`sql/${part}`)).join('');
+  write(
+    join(folder, `pg_keeper--${extensionVersion}.sql`),
+    `\\echo Use "CREATE EXTENSION pg_keeper CASCADE" to load this file. \\quit\n${sql.replaceAll('@VERSION@', extensionVersion)}`,
+  );
+}
+
+function thirdPartyLicences(runtime, libraries) {
+  const section = (title, text) => `${'='.repeat(80)}\n${title}\n${'='.repeat(80)}\n\n${text.trim()}\n`;
+  return [
+    'pgkeeper is distributed with the following software. Each part has its own licence.\n',
+    ...libraries.map((one) => section(`${one.name} ${one.version} (${one.license})`, licenceOf(one))),
+    section(`Node.js ${runtime.version}`, readFileSync(runtime.licence, 'utf8')),
+  ].join('\n');
+}
+
+export function writeProgramFolder(folder, runtime) {
+  // Skip dotfiles, and scripts that an earlier `make` left in extension/.
+  const isShipped = (name) => !/^(\.|pg_keeper--)/.test(name);
+  for (const name of ['package.json', ...manifest.files])
+    copy(join(root, name), join(folder, name), isShipped);
+  // Only the launcher is executable. The first line of the entry point would select the host's Node.js.
+  const entry = manifest.bin.pgkeeper;
+  rmSync(join(folder, entry));
+  write(join(folder, entry), readFileSync(join(root, entry), 'utf8').replace(/^#!.*/, ''));
+  writeExtensionScript(join(folder, 'extension'));
+  const libraries = productionLibraries();
+  for (const name of libraries.flatMap(runtimeFilesOf))
+    write(join(folder, name), readFileSync(join(root, name)));
+  write(join(folder, 'THIRD-PARTY-LICENSES'), thirdPartyLicences(runtime, libraries));
+  copy(runtime.executable, join(folder, 'runtime', 'node'));
+  const command = join(folder, 'bin', 'pgkeeper');
+  write(command, template('launcher'), 0o755);
+  for (const [shell, name] of Object.entries(completionFiles))
+    write(join(folder, 'completion', name), output(command, ['completion', shell]));
+}

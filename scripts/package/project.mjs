@@ -1,0 +1,22 @@
+// The facts about the project that all package formats state.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../setup.mjs';
+
+export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+export const { version } = manifest;
+export const maintainer = process.env.PGKEEPER_MAINTAINER ?? 'pgkeeper contributors <pgkeeper@example.org>';
+export const summary = 'automatic failover for PostgreSQL streaming replication';
+export const description = [
+  'A worker beside each PostgreSQL server promotes a standby when the master',
+  'fails, and brings the old master back as a standby. The votes are advisory',
+  'locks on the servers themselves, so no other service is needed.',
+  'This package includes its own Node.js runtime.',
+];
+/** The major versions of PostgreSQL that pgkeeper supports, newest first. */
+export const postgresMajors = [18, 17, 16, 15, 14];
+
+/** The text of a file in scripts/package. */
+export function template(name) {
+  return readFileSync(join(root, 'scripts', 'package', name), 'utf8');
+}
