@@ -150,6 +150,13 @@ else {
       environment: { PGKEEPER_TEST_BIN: first[1], PGKEEPER_FAULTS: 'quick', ...paceOf(1) },
       ...onServers,
     });
+    if (all || pattern !== '')
+      await round('packages', filesIn('packages', pattern), {
+        concurrency: 1,
+        environment: { PGKEEPER_TEST_BIN: first[1] },
+        ...onServers,
+        timeoutMs: 20 * minute,
+      });
   }
   await simulationEnds();
 }
