@@ -109,11 +109,6 @@ const pointers: ReadonlyMap<string, string> = new Map([
     'To reload the settings of a worker, send SIGHUP to "pgkeeper worker".\n' +
       'To reload those of PostgreSQL, use "pg_ctl reload".',
   ],
-  [
-    'restart',
-    'Restart PostgreSQL with pg_ctl or pg_ctlcluster, one node at a time.\n' +
-      'For longer work, use "pgkeeper maintenance NODE on".',
-  ],
 ]);
 
 function refuseCommand(program: Command, name: string): never {

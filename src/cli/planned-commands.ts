@@ -18,6 +18,24 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       const { runSwitchover } = await import('./commands/switchover/switchover.js');
       finish(await runSwitchover(target, options));
     });
+  const restart = program
+    .command('restart')
+    .summary('Restart PostgreSQL on one node, or on all in a safe order')
+    .description(
+      'Restart PostgreSQL on one node, or on all: the standbys one at a time, then the master by a ' +
+        'switchover. If max_connections or a similar limit is lowered, the master restarts first, in ' +
+        'place. Run it on any node.',
+    )
+    .argument('[node]', 'the node to restart (default: all)');
+  addConnectionOptions(restart)
+    .option('--pending', 'restart only nodes on which a setting waits for a restart')
+    .option('--dry-run', 'run the checks, print the order and change nothing')
+    .option('--timeout <duration>', 'how long each node may take', '10min')
+    .option('--json', 'print JSON')
+    .action(async (node: string | undefined, options) => {
+      const { runRestart } = await import('./commands/restart/restart.js');
+      finish(await runRestart(node, options));
+    });
   const pause = program
     .command('pause')
     .summary('Suspend automatic failover')

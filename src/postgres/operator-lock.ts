@@ -11,6 +11,9 @@ export const operatorLock = { takeOver: 1, acceptLoss: 2 } as const;
 /** 'pgkp': an operator's session that ends a pause (functions/resume.sql). */
 export const resumeLockClass = 0x70676b70;
 
+/** 'pgkr': held on the master by a running `pgkeeper restart`. No worker reads it. */
+export const restartLockClass = 0x70676b72;
+
 /**
  * The second key of the resume lock, computed from the cluster state. It ties the request to the current
  * pause. A session that was left open must not end a later pause, whose master is alive.

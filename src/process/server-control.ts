@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { fencedConninfo } from '../core/detection/following.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
@@ -40,6 +41,9 @@ import { removeStaleLocks, ServerLog, setLaterTimelinesAside } from './start-tra
 
 /** A working disk creates a file in less time than this. */
 const signalBoundMs = 100;
+const stopPollMs = 100;
+/** A worker starts a server that it has fenced within this time, unless the cluster is paused. */
+const fencedStartMs = 5000;
 
 export interface ServerControlOptions {
   /** May become known only once the server answers. */
@@ -78,6 +82,8 @@ export interface ServerControl {
   start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
   stopCleanly(deadlineMs: number): Promise<CleanStop>;
   stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void>;
+  /** Stops the server and starts it in the same role, as an operator would. It never removes a fence. */
+  restart(boundMs: number): Promise<void>;
   /** Does the local WAL differ from the source's before their fork? No rewind can fix that. */
   hasOtherWal(source: string): Promise<boolean>;
   rewind(source: string): Promise<RewindOutcome>;
@@ -254,18 +260,37 @@ class LocalServerControl implements ServerControl {
     if (serverProcesses(this.#data).length === 0) return;
     const args = ['stop', '-D', this.#data, '-m', mode, '-w', '-t', `${Math.ceil(boundMs / 1000)}`, '-s'];
     const until = performance.now() + boundMs;
+    const fencings = this.#fencings;
     let result = await this.#run(this.#options.stopCommand(), 'pg_ctl', args, boundMs + 5000);
     // Fall back to pg_ctl: stop_command may lack permission, and `systemctl stop` returns 0 without effect if
-    // the server runs outside its unit, as after a start by the worker. Do not fall back after the deadline,
-    // because somebody may have restarted the server by then.
+    // the server runs outside its unit, as after a start by the worker. Do not fall back after the deadline
+    // or a fencing, because somebody may have restarted the server by then.
     if (
       this.#options.stopCommand() !== '' &&
       performance.now() < until &&
+      this.#fencings === fencings &&
       serverProcesses(this.#data).length > 0
     )
       result = await this.#run('', 'pg_ctl', args, boundMs + 5000);
     if (!result.ok && serverProcesses(this.#data).length > 0)
       throw new Error(describeFailure('stopping the server', result, boundMs));
+  }
+
+  async restart(boundMs: number): Promise<void> {
+    const fencings = this.#fencings;
+    await learnLogFile(this.#data).catch(() => undefined);
+    const logFile = await logFileForStart(this.#data);
+    keepToThisData(this.#data);
+    const isFenced = () => this.#fencings !== fencings;
+    // pg_ctl may not notice that a fenced server was killed and started again, so fencing ends the wait.
+    const stopped = this.stop('fast', boundMs).then(() => true);
+    while (!(await Promise.race([stopped, delay(stopPollMs, false)])) && !isFenced());
+    if (isFenced()) await delay(fencedStartMs);
+    // The worker or a supervisor may have started the server.
+    if (serverProcesses(this.#data).length > 0) return;
+    if (isFenced()) return this.start(boundMs);
+    const failure = await this.#startOnce(boundMs, logFile);
+    if (failure !== null) throw new Error(failure);
   }
 
   #run(

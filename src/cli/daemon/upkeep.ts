@@ -29,6 +29,8 @@ const soonMs = 1000;
 const retentionPauseMs = 600_000;
 /** How often the upkeep asks whether the master's archiver is to be polled. */
 const archiverTickMs = 250;
+/** How often the local server is asked for requests of `pgkeeper restart`. */
+const requestTickMs = 1000;
 /** The deadline of each statement. */
 const deadlineMs = 3000;
 
@@ -41,6 +43,8 @@ export interface WorkerUpkeepOptions {
   readonly slotIsEverywhere: () => boolean;
   /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
   readonly onAnswer: (reloaded: boolean) => void;
+  /** Reads the requests of `pgkeeper restart`. It borrows the session on the local server. */
+  readonly pollRequests: (client: pg.Client) => Promise<void>;
 }
 
 export class WorkerUpkeep {
@@ -50,6 +54,8 @@ export class WorkerUpkeep {
   readonly #archive: ArchiveUpkeep;
   /** It has its own timer, and borrows the session on the local server. */
   readonly #lagSampler: LagSampler;
+  #requestTimer: NodeJS.Timeout | undefined;
+  #requestPoll: Promise<void> | null = null;
   #archiverTimer: NodeJS.Timeout | null = null;
   /** A poll of the master's archiver, while it uses the session on the master. */
   #archiverPoll: Promise<void> | null = null;
@@ -76,8 +82,14 @@ export class WorkerUpkeep {
     });
   }
 
+  /** The view that `show` got last. */
+  get view(): WorkerView {
+    return this.#view;
+  }
+
   start(): void {
     this.#timer = setInterval(() => this.#poll(), upkeepMs);
+    this.#requestTimer = setInterval(() => this.#pollRequests(), requestTickMs);
     this.#lagSampler.configure();
     this.#poll();
   }
@@ -86,6 +98,7 @@ export class WorkerUpkeep {
     if (this.#timer !== null) clearInterval(this.#timer);
     if (this.#soon !== null) clearTimeout(this.#soon);
     if (this.#archiverTimer !== null) clearInterval(this.#archiverTimer);
+    clearInterval(this.#requestTimer);
     this.#timer = null;
     this.#lagSampler.stop();
     this.#archive.interrupt();
@@ -124,6 +137,7 @@ export class WorkerUpkeep {
 
   #poll(): void {
     if (this.#timer === null) return;
+    if (this.#requestPoll !== null) return void this.#requestPoll.then(() => this.#poll());
     if (this.#polling) return this.soon();
     const work = async (client: pg.Client) => {
       const settings = this.#options.settings();
@@ -152,6 +166,13 @@ export class WorkerUpkeep {
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
     void this.#run(work);
+  }
+
+  #pollRequests(): void {
+    if (this.#polling || !isCalm(this.#view) || this.#view.nodes === 0) return;
+    this.#requestPoll = this.#run(this.#options.pollRequests).finally(() => {
+      this.#requestPoll = null;
+    });
   }
 
   #run(work: (client: pg.Client) => Promise<void>): Promise<void> {
@@ -192,7 +213,8 @@ export class WorkerUpkeep {
   }
 
   #pollArchiver(): void {
-    if (this.#polling || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
+    const isBusy = this.#polling && this.#requestPoll === null;
+    if (isBusy || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
     this.#archiverPoll = this.#archive.pollMaster().finally(() => {
       this.#archiverPoll = null;
       if (this.#timer === null || this.#view.masterLeaves) this.#sessionOnMaster.end();

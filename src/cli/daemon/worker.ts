@@ -35,6 +35,7 @@ import { programVersion } from '../terminal/version.js';
 import { refuseWrongPlace } from './duplicate-name.js';
 import { EventHook } from './event-hook.js';
 import { HttpService } from './http-service.js';
+import { RestartService } from './restart-service.js';
 import { RoleHook } from './role-hook.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
@@ -47,6 +48,8 @@ const stopBoundMs = 3000;
  * down.
  */
 const readyBoundMs = 10_000;
+/** The longest wait for the stop, and for the start, of a server that `pgkeeper restart` restarts. */
+const restartBoundMs = 3_600_000;
 
 /** Runs until a signal ends it. */
 export async function runWorker(request: LoadRequest, handover = false): Promise<ExitCode> {
@@ -79,6 +82,7 @@ class Daemon {
   readonly #eventHook: EventHook;
   readonly #tally = new DecisionTally();
   #diskProbe: DiskProbe | null = null;
+  #restarts: RestartService | null = null;
   /** The server runs and is a node of a cluster. */
   #isServing = false;
   /** The node name, the data directory and the local conninfo keep their values from the start. */
@@ -115,6 +119,7 @@ class Daemon {
       onAnswer: (reloaded) => {
         if (reloaded || !this.#serverAsked) this.#reload();
       },
+      pollRequests: async (client) => this.#restarts?.poll(client),
     });
     this.#worker = new Worker(
       this.#core,
@@ -172,6 +177,14 @@ class Daemon {
     const disk = new Disk(dataDirectory());
     const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
     this.#diskProbe = this.#probeOf(disk, server, emit);
+    this.#restarts = new RestartService({
+      view: () => this.#upkeep.view,
+      restart: () => control.restart(restartBoundMs),
+      ownConninfo: () => ownConninfo,
+      otherConninfos: () =>
+        server.nodes().flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo])),
+      logger: this.#logger,
+    });
     const hooks = {
       ...this.#hookContext(),
       commands: () => ({
@@ -305,7 +318,7 @@ class Daemon {
     const isMaster = this.#worker.view().state.startsWith('master:');
     const announced = this.#roleHook.stop();
     await this.#worker.stop();
-    if (!isMaster) await Promise.all([announced, this.#eventHook.idle()]);
+    if (!isMaster) await Promise.all([announced, this.#eventHook.idle(), this.#restarts?.idle()]);
   }
 
   #handOver(): Promise<void> {

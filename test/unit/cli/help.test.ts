@@ -90,7 +90,6 @@ test('a command of Patroni or repmgr is a usage error that points to the right c
     ['cluster show', /"pgkeeper status"/],
     ['promote n2', /"pgkeeper switchover NODE".*"pgkeeper failover NODE"/s],
     ['reload', /SIGHUP/],
-    ['restart', /"pgkeeper maintenance NODE on"/],
     ['help list', /"pgkeeper status"/],
   ];
   for (const [line, pointer] of cases) {

@@ -1,0 +1,195 @@
+/** Plans a restart: chooses the nodes, orders them, and refuses if any step could not be carried out. */
+import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import { answered, type ClusterPoll, pollCluster, syncOf } from '../../cluster/cluster-poll.js';
+import { loginOnMaster } from '../../cluster/master-login.js';
+import { notOnStandby } from '../../cluster/on-master.js';
+import type { Session } from '../../connection/session.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { Refusals } from '../../terminal/refusals.js';
+import { unknownNode } from '../../terminal/unknown-node.js';
+import { rehearsalOf } from '../switchover/rehearsal.js';
+import { type Configuration, readConfiguration } from './configuration.js';
+import { answerWithinMs, Nodes } from './nodes.js';
+import { type NodeFacts, restartOrder, type Step } from './order.js';
+import {
+  commitsWaitFor,
+  majorityProblem,
+  masterProblem,
+  observationOf,
+  standbyProblem,
+} from './readiness.js';
+
+export interface Selection {
+  /** Null selects all nodes. */
+  readonly node: string | null;
+  readonly onlyPending: boolean;
+}
+
+export interface Plan {
+  readonly master: string;
+  readonly steps: readonly Step[];
+  readonly skipped: readonly { readonly node: string; readonly why: string }[];
+  readonly warnings: readonly string[];
+  /** Of each running node. */
+  readonly configurations: ReadonlyMap<string, Configuration>;
+  readonly nodes: Nodes;
+}
+
+const refused = (message: string, ...hints: readonly string[]) =>
+  new CommandFailure(exitCodes.refused, message, hints);
+
+/** `session` leads to the master, if there is one. */
+export async function planRestart(session: Session, selection: Selection): Promise<Plan> {
+  const cluster = await pollCluster(session);
+  const master = cluster?.registry.master ?? null;
+  if (cluster === null || master === null)
+    throw refused('no node is registered', 'On the master: pgkeeper add-node NAME CONNINFO');
+  const wanted = wantedNodes(cluster, selection.node);
+  if (observationOf(cluster, master)?.inRecovery !== false) throw notOnStandby(cluster, 'restart');
+  if (cluster.asked !== master)
+    throw refused(`the connected server is not the registered master, ${master}`, 'See pgkeeper status.');
+  const problem = masterProblem(cluster, master);
+  if (problem !== null) throw refused(problem, 'See pgkeeper status.');
+
+  const { nodes, configurations } = await visitNodes(session, cluster);
+  const skipped = wanted.flatMap((node) => {
+    if (isInMaintenance(cluster.registry, node)) return [{ node, why: 'it is in maintenance' }];
+    const isCurrent = selection.onlyPending && configurations.get(node)?.pending.length === 0;
+    return isCurrent ? [{ node, why: 'no setting waits for a restart' }] : [];
+  });
+  const selected = wanted.filter((name) => !skipped.some(({ node }) => node === name));
+  refuseUnfitNodes(cluster, selected, configurations);
+  const steps = orderOf(cluster, selected, configurations);
+  await refuseUnfitSteps(cluster, steps, nodes);
+  return { master, steps, skipped, warnings: warningsOf(cluster, steps), configurations, nodes };
+}
+
+function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly string[] {
+  const names = registry.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
+  if (node === null) return names;
+  if (registry.nodes.some(({ name, kind }) => name === node && kind === 'witness'))
+    throw new CommandFailure(
+      exitCodes.usage,
+      `${node} is a witness, and has no worker that could restart it`,
+      ['Restart it on its host, while all nodes are up.'],
+    );
+  if (!names.includes(node)) throw unknownNode(registry, node);
+  if (isInMaintenance(registry, node))
+    throw refused(
+      `${node} is in maintenance, so its worker leaves its server alone`,
+      `Restart it on its host, or first run: pgkeeper maintenance ${node} off`,
+    );
+  return [node];
+}
+
+async function visitNodes(
+  session: Session,
+  cluster: ClusterPoll,
+): Promise<Pick<Plan, 'nodes' | 'configurations'>> {
+  const conninfos = new Map<string, string>();
+  const configurations = new Map<string, Configuration>();
+  for (const node of cluster.nodes) {
+    const { name, kind, conninfo } = node.voter;
+    if (kind !== 'node' || answered(node) === null) continue;
+    const there = name === cluster.asked ? session : await loginOnMaster(session, conninfo);
+    try {
+      conninfos.set(name, there.conninfo);
+      configurations.set(name, await readConfiguration(there.client));
+    } finally {
+      if (there !== session) await there.client.end().catch(() => undefined);
+    }
+  }
+  return { nodes: new Nodes(conninfos), configurations };
+}
+
+function refuseUnfitNodes(
+  cluster: ClusterPoll,
+  selected: readonly string[],
+  configurations: Plan['configurations'],
+): void {
+  const refusals = new Refusals();
+  for (const name of selected) {
+    const problem = name === cluster.registry.master ? null : standbyProblem(cluster, name);
+    if (problem !== null)
+      refusals.add(
+        refused(problem, `Fix that first, or leave the node out: pgkeeper maintenance ${name} on`),
+      );
+    for (const error of configurations.get(name)?.errors ?? [])
+      refusals.add(refused(`${name} would not start again: ${error}`));
+  }
+  refusals.complete({}, 'the restart');
+  for (const name of selected) {
+    const problem = majorityProblem(cluster, name);
+    if (problem !== null)
+      throw refused(
+        problem,
+        'pgkeeper status shows the votes. A server votes once it has been up for lease_ttl.',
+      );
+  }
+}
+
+function orderOf(
+  cluster: ClusterPoll,
+  selected: readonly string[],
+  configurations: Plan['configurations'],
+): readonly Step[] {
+  const { registry } = cluster;
+  const priority = (name: string) => priorityOf(registry, name, observationOf(cluster, name)?.priority ?? 0);
+  const isSync = (name: string) => Number(registry.syncMembers.includes(name));
+  const facts = [...configurations].map(
+    ([name, { now, next }]): NodeFacts => ({
+      name,
+      now,
+      next,
+      isSelected: selected.includes(name),
+      isCandidate: priority(name) > 0 && !isInMaintenance(registry, name),
+    }),
+  );
+  // Rank as a switchover does, but prefer a standby that works. The sort is stable, so seqno breaks a tie.
+  const works = (name: string) => Number(standbyProblem(cluster, name) === null);
+  const standbys = facts
+    .filter(({ name }) => name !== registry.master)
+    .sort(
+      ({ name: a }, { name: b }) => works(b) - works(a) || isSync(b) - isSync(a) || priority(b) - priority(a),
+    );
+  return facts
+    .filter(({ name }) => name === registry.master)
+    .flatMap((master) => restartOrder(master, standbys));
+}
+
+async function refuseUnfitSteps(cluster: ClusterPoll, steps: readonly Step[], nodes: Nodes): Promise<void> {
+  const refusals = new Refusals();
+  const check = async (step: Step) => {
+    if (step.action === 'switchover') {
+      for (const { ok, text } of rehearsalOf(cluster, step.target).checks)
+        if (!ok) refusals.add(refused(`no switchover to ${step.target} is possible: ${text}`));
+      return;
+    }
+    const answer = await nodes.probe(step.node);
+    if (answer === null)
+      refusals.add(
+        refused(
+          `the worker of ${step.node} did not answer a restart request within ${answerWithinMs / 1000} s`,
+          'Workers before 0.3.0 cannot restart a server. Upgrade pgkeeper on that host and restart its worker.',
+        ),
+      );
+    else if (answer.verdict !== 'ready') refusals.add(refused(`${step.node} refuses: ${answer.detail}`));
+  };
+  await Promise.all(steps.map(check));
+  refusals.complete({}, 'the restart');
+}
+
+function warningsOf(cluster: ClusterPoll, steps: readonly Step[]): readonly string[] {
+  const { registry } = cluster;
+  if (steps.length === 0) return [];
+  const waits = steps.filter(
+    ({ action, node }) => action === 'restart-standby' && commitsWaitFor(cluster, node),
+  );
+  return [
+    ...waits.map(
+      ({ node }) => `commits wait while ${node} restarts: too few other synchronous standbys stream`,
+    ),
+    ...(syncOf(registry) === 'degraded' ? ['synchronous replication is degraded'] : []),
+    ...(pauseOf(registry) === null ? [] : ['the cluster is paused: no node takes over if the master fails']),
+  ];
+}

@@ -1,0 +1,100 @@
+/** Whether the cluster survives a step of a restart, and whether it has recovered from one. Pure. */
+import { neededOf } from '../../../core/lease/lease.js';
+import { isInMaintenance, openRequest } from '../../../core/model/plan.js';
+import type { Observation } from '../../../core/model/types.js';
+import { streamOf } from '../../../core/switchover/switchover-checks.js';
+import {
+  answered,
+  type ClusterPoll,
+  heldByMaster,
+  holdsCommits,
+  syncOf,
+  workerStateOf,
+} from '../../cluster/cluster-poll.js';
+import { quorumOf } from '../../cluster/quorum.js';
+import type { Step } from './order.js';
+
+export function observationOf({ nodes }: ClusterPoll, name: string | null): Observation | null {
+  return answered(nodes.find(({ voter }) => voter.name === name))?.observation ?? null;
+}
+
+/** What keeps `master` from being a working master, or null. */
+export function masterProblem(cluster: ClusterPoll, master: string): string | null {
+  const { registry } = cluster;
+  if (registry.master !== master) return `the master is ${registry.master} now, not ${master}`;
+  if (observationOf(cluster, master)?.inRecovery !== false) return `${master} does not answer as master`;
+  const state = workerStateOf(cluster, master);
+  if (state === null) return `no worker runs on the master ${master}`;
+  if (!state.startsWith('master:')) return `the worker of ${master} is in state ${state}`;
+  const request = openRequest(registry);
+  if (request !== null) return `a ${request.kind} is under way (request ${request.id})`;
+  return holdsCommits(cluster) ? `${master} holds back its commits` : null;
+}
+
+/** What keeps a node from being a working standby, or null. */
+export function standbyProblem(cluster: ClusterPoll, name: string): string | null {
+  const { master } = cluster.registry;
+  if (observationOf(cluster, name) === null) return `${name} does not answer`;
+  const state = workerStateOf(cluster, name);
+  if (state === null) return `no worker runs on ${name}`;
+  const source = observationOf(cluster, master);
+  if (source === null || streamOf(source, name) === undefined)
+    return `${name} does not stream from ${master}`;
+  return state === 'standby:connected' ? null : `the worker of ${name} is in state ${state}`;
+}
+
+export function isOnlyNode({ registry }: ClusterPoll, node: string): boolean {
+  return registry.nodes.every(({ kind, name }) => kind !== 'node' || name === node);
+}
+
+/** Why the master would lose its majority while that node is down, or null. */
+export function majorityProblem(cluster: ClusterPoll, node: string): string | null {
+  const { registry } = cluster;
+  // The restart of the only node is an outage anyway.
+  if (isOnlyNode(cluster, node)) return null;
+  const held = heldByMaster(cluster);
+  const others = registry.voters.map(({ name }) => name).filter((name) => name !== node);
+  const missing = others.filter((name) => !held.has(name));
+  const left = others.length - missing.length;
+  const needed = neededOf(registry, quorumOf(cluster, registry.master));
+  if (left >= needed) return null;
+  const cause = missing.length === 0 ? 'add a witness' : `it lacks the vote of ${missing.join(', ')}`;
+  return `without ${node}, the master would hold ${left} of ${registry.voters.length} votes and needs ${needed}: ${cause}`;
+}
+
+/** Why the step must not begin now, or null. */
+export function stepProblem(cluster: ClusterPoll, master: string, step: Step): string | null {
+  const standby = step.action === 'switchover' ? step.target : step.node;
+  return (
+    masterProblem(cluster, master) ??
+    (step.action === 'restart-master' ? null : standbyProblem(cluster, standby)) ??
+    majorityProblem(cluster, step.node)
+  );
+}
+
+/** What the cluster had `before` a step and has not regained yet, or null. */
+export function recoveryProblem(before: ClusterPoll, now: ClusterPoll, master: string): string | null {
+  const problem = masterProblem(now, master);
+  if (problem !== null) return problem;
+  const held = heldByMaster(now);
+  for (const { name, kind } of before.registry.nodes) {
+    if (isInMaintenance(now.registry, name)) continue;
+    const worked = name === before.registry.master || standbyProblem(before, name) === null;
+    const lost = kind === 'node' && name !== master && worked ? standbyProblem(now, name) : null;
+    if (lost !== null) return lost;
+  }
+  const silent = [...heldByMaster(before)].find((name) => !held.has(name));
+  if (silent !== undefined)
+    return `${silent} does not vote yet; a server votes once it has been up for lease_ttl`;
+  return syncOf(now.registry) === 'degraded' && syncOf(before.registry) === 'on'
+    ? 'synchronous replication is degraded'
+    : null;
+}
+
+/** Whether too few synchronous standbys stream while that standby is down. */
+export function commitsWaitFor(cluster: ClusterPoll, node: string): boolean {
+  const { master, syncMembers, syncNeeded } = cluster.registry;
+  const source = observationOf(cluster, master);
+  const left = syncMembers.filter((name) => name !== node && source !== null && streamOf(source, name));
+  return left.length < syncNeeded;
+}

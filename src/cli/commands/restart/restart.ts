@@ -1,0 +1,132 @@
+/** `pgkeeper restart`: shows the plan, runs its steps in order, and reports what was done and what is left. */
+import { parseDuration } from '../../../text/duration.js';
+import { maskedMessageOf } from '../../../text/error-text.js';
+import { onMaster } from '../../cluster/on-master.js';
+import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { counted, print, printJson, say } from '../../terminal/output.js';
+import { readConfiguration } from './configuration.js';
+import type { Step } from './order.js';
+import { type Plan, planRestart } from './plan.js';
+import { masterProblem, observationOf } from './readiness.js';
+import { StepRun } from './steps.js';
+
+export interface RestartOptions extends ConnectionOptions {
+  readonly pending?: boolean;
+  readonly dryRun?: boolean;
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+interface Outcome {
+  readonly state: 'planned' | 'done' | 'failed';
+  /** The number of finished steps. */
+  readonly done: number;
+  readonly master: string | null;
+  readonly reason: string | null;
+}
+
+export async function runRestart(node: string | undefined, options: RestartOptions): Promise<ExitCode> {
+  const timeout = parseDuration(options.timeout);
+  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const selection = { node: node ?? null, onlyPending: options.pending === true };
+  const plan = await onMaster(conninfoOf(options), (session) => planRestart(session, selection));
+  const isJson = options.json === true;
+  for (const { node, why } of plan.skipped) say(`skipping ${node}: ${why}`);
+  for (const warning of plan.warnings) say(`warning: ${warning}`);
+  if (options.dryRun !== true && plan.steps.length > 0) return carryOut(plan, timeout.ms, isJson);
+  const state = options.dryRun === true ? 'planned' : 'done';
+  if (isJson) printJson(reportOf(plan, { state, done: 0, master: plan.master, reason: null }));
+  else if (plan.steps.length === 0) print('nothing to restart');
+  else for (const [i, step] of plan.steps.entries()) print(`${i + 1}. ${describe(plan, step)}`);
+  return exitCodes.done;
+}
+
+async function carryOut(plan: Plan, timeoutMs: number, isJson: boolean): Promise<ExitCode> {
+  const { steps, nodes } = plan;
+  let { master } = plan;
+  let done = 0;
+  const interrupted = () => {
+    say(
+      ['', 'interrupted; a worker finishes a step that it has begun', ...progressOf(plan, done)].join('\n'),
+    );
+    process.kill(process.pid, 'SIGINT');
+  };
+  process.once('SIGINT', interrupted);
+  try {
+    for (const step of steps) {
+      say(`[${done + 1}/${steps.length}] ${describe(plan, step)}`);
+      const started = performance.now();
+      const afterMaster = steps.slice(0, done).some(({ action }) => action === 'restart-master');
+      master = await new StepRun(nodes, master, step, timeoutMs).run(afterMaster);
+      done += 1;
+      say(`  ${step.node} is back after ${((performance.now() - started) / 1000).toFixed(1)} s`);
+    }
+  } catch (error) {
+    throw await failureOf(plan, done, error, isJson);
+  } finally {
+    process.off('SIGINT', interrupted);
+    nodes.end();
+  }
+  await warnOfPending(plan);
+  if (isJson) printJson(reportOf(plan, { state: 'done', done, master, reason: null }));
+  else print(`restarted ${counted(done, 'node')}; the master is ${master}`);
+  return exitCodes.done;
+}
+
+async function failureOf(plan: Plan, done: number, error: unknown, isJson: boolean): Promise<CommandFailure> {
+  const failure =
+    error instanceof CommandFailure ? error : new CommandFailure(exitCodes.failed, maskedMessageOf(error));
+  const { cluster } = await plan.nodes.poll();
+  const master = cluster?.registry.master ?? null;
+  const problem = cluster === null || master === null ? 'no node answers' : masterProblem(cluster, master);
+  const node = plan.steps[done]?.node ?? null;
+  const isDown = cluster === null || observationOf(cluster, node) === null;
+  if (isJson) printJson(reportOf(plan, { state: 'failed', done, master, reason: failure.message }));
+  return new CommandFailure(failure.exitCode, failure.message, [
+    ...failure.hints,
+    ...progressOf(plan, done),
+    problem === null ? `${master} is master and accepts writes.` : `Check pgkeeper status now: ${problem}.`,
+    ...(isDown
+      ? [`${node} is down. If it stays down, read its logs, fix the cause and start it on its host.`]
+      : []),
+    'To continue, run pgkeeper restart --pending, or pgkeeper restart NODE for each node that is left.',
+  ]);
+}
+
+function progressOf({ steps }: Plan, done: number): readonly string[] {
+  const names = (some: readonly Step[]) => some.map(({ node }) => node).join(', ') || 'none';
+  return [`Restarted: ${names(steps.slice(0, done))}. Left: ${names(steps.slice(done))}.`];
+}
+
+/** The configuration may have changed again since the restart of a node. */
+async function warnOfPending({ steps, nodes }: Plan): Promise<void> {
+  for (const { node } of steps) {
+    const { pending = [] } = (await nodes.on(node, readConfiguration).catch(() => null)) ?? {};
+    if (pending.length > 0) say(`warning: ${node} still needs a restart for ${pending.join(', ')}`);
+  }
+}
+
+function describe({ configurations }: Plan, step: Step): string {
+  const pending = configurations.get(step.node)?.pending ?? [];
+  const node = pending.length === 0 ? step.node : `${step.node} (for ${pending.join(', ')})`;
+  switch (step.action) {
+    case 'restart-standby':
+      return `restart the standby ${node}`;
+    case 'switchover':
+      return `switch over to ${step.target}, and restart ${node} as a standby`;
+    case 'restart-master':
+      return `restart the master ${node} in place, with no writes meanwhile: ${step.why}`;
+  }
+}
+
+function reportOf(plan: Plan, { state, done, master, reason }: Outcome): object {
+  const stateOf = (i: number) =>
+    i < done ? 'done' : i === done && state === 'failed' ? 'failed' : 'planned';
+  const steps = plan.steps.map((step, i) => ({
+    ...step,
+    pending_restart: plan.configurations.get(step.node)?.pending ?? [],
+    state: stateOf(i),
+  }));
+  return { state, reason, master, steps, skipped: plan.skipped, warnings: plan.warnings };
+}

@@ -1,0 +1,83 @@
+/**
+ * Restarts the local server when `pgkeeper restart` asks for it. The core is not involved: it sees a clean
+ * stop and a start, exactly as if an operator had run pg_ctl.
+ */
+import type pg from 'pg';
+import type { Logger } from '../../logging.js';
+import {
+  type RestartAnswer,
+  type RestartRequest,
+  readRequests,
+  showAnswer,
+} from '../../postgres/restart-request.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import type { WorkerView } from '../../worker/worker.js';
+
+export interface RestartServiceOptions {
+  readonly view: () => WorkerView;
+  readonly restart: () => Promise<void>;
+  readonly ownConninfo: () => string;
+  /** The other nodes show a failure, because the local server may be down then. */
+  readonly otherConninfos: () => readonly string[];
+  readonly logger: Pick<Logger, 'info' | 'warn'>;
+}
+
+/** Why the worker does not restart its server now, or null. */
+export function restartRefusal(kind: RestartRequest['kind'], view: WorkerView): string | null {
+  if (kind === 'probe') return null;
+  if (view.masterLeaves) return 'a switchover is under way';
+  const fits = kind === 'master' ? view.state.startsWith('master:') : view.state === 'standby:connected';
+  return fits ? null : `its state is ${view.state} now`;
+}
+
+export class RestartService {
+  readonly #options: RestartServiceOptions;
+  /** The tokens of the standing requests that were already handled. */
+  #handled: readonly string[] = [];
+  #running: Promise<void> | null = null;
+
+  constructor(options: RestartServiceOptions) {
+    this.#options = options;
+  }
+
+  /** Reads the requests on the local server. It does not wait for a restart. */
+  async poll(client: pg.Client): Promise<void> {
+    const requests = await readRequests(client);
+    const fresh = requests.filter(({ token }) => !this.#handled.includes(token));
+    this.#handled = requests.map(({ token }) => token);
+    for (const request of fresh) this.#handle(request);
+  }
+
+  /** Resolves when no restart is running. */
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+
+  #handle({ kind, token }: RestartRequest): void {
+    const { view, ownConninfo } = this.#options;
+    const refusal = this.#running === null ? restartRefusal(kind, view()) : 'it is restarting already';
+    if (refusal !== null) this.#answer([ownConninfo()], token, { verdict: 'refused', detail: refusal });
+    else if (kind === 'probe') this.#answer([ownConninfo()], token, { verdict: 'ready', detail: 'ready' });
+    else
+      this.#running = this.#restart(token).finally(() => {
+        this.#running = null;
+      });
+  }
+
+  async #restart(token: string): Promise<void> {
+    const { restart, logger, ownConninfo, otherConninfos } = this.#options;
+    logger.info('restarting the local PostgreSQL server, as requested by pgkeeper restart');
+    try {
+      await restart();
+    } catch (error) {
+      const detail = maskedMessageOf(error);
+      logger.warn(`could not restart the local PostgreSQL server: ${detail}`);
+      this.#answer([ownConninfo(), ...otherConninfos()], token, { verdict: 'failed', detail });
+    }
+  }
+
+  #answer(conninfos: readonly string[], token: string, answer: RestartAnswer): void {
+    // If no answer arrives, the command runs into its timeout.
+    for (const conninfo of conninfos) showAnswer(conninfo, token, answer).catch(() => undefined);
+  }
+}
