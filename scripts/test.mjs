@@ -56,6 +56,7 @@ const rareFiles = [
   'boot',
   'lags-and-history',
   'long-history',
+  'major-upgrade',
   'master-history',
   'missing-wal',
   'operator-mistakes',
