@@ -28,6 +28,8 @@ export interface NodeStatus {
   readonly worker: boolean;
   /** The worker's report on the disks of the data directory and pg_wal. Null if they are fine. */
   readonly disk: 'stalled' | 'full' | null;
+  /** The settings whose new values need a restart. Null for a witness and for an unreachable node. */
+  readonly pending_restart: readonly string[] | null;
   /** Why the server is unreachable. */
   readonly error: string | null;
 }

@@ -61,6 +61,8 @@ export interface Answered {
   readonly workerSettings: ShownSettings | null;
   /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
+  /** The settings whose new values need a restart of the server. */
+  readonly pendingRestart?: readonly string[];
   /** sync_state of pg_stat_replication, by application_name. */
   readonly syncStates?: ReadonlyMap<string, string | null>;
 }
@@ -72,6 +74,7 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows,
+  array(select name from pg_settings where pending_restart order by name) as pending_restart,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
@@ -98,6 +101,7 @@ interface DetailsRow {
   readonly replayed_age_ms: string | null;
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
+  readonly pending_restart: readonly string[];
   readonly sync_states: Readonly<Record<string, string | null>> | null;
   readonly disk_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
@@ -184,6 +188,7 @@ async function readDetails(
     replayedAgeMs: details.replayed_age_ms === null ? null : Math.max(0, Number(details.replayed_age_ms)),
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
+    pendingRestart: details.pending_restart,
     diskNotices: details.disk_notices ?? [],
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };

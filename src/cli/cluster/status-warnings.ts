@@ -60,6 +60,9 @@ export function warningsOf(
     );
   for (const { name, maintenance } of registry.nodes)
     if (maintenance === true) warnings.push(`${name} is in maintenance and will not be promoted`);
+  for (const { name, pending_restart: pending } of nodes)
+    if (pending !== null && pending.length > 0)
+      warnings.push(`${name} has a pending restart for ${pending.join(', ')}: pgkeeper restart --pending`);
   const request = openRequest(registry);
   if (request !== null)
     warnings.push(
