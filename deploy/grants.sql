@@ -16,8 +16,9 @@
 -- to any server that the operating system user of PostgreSQL can. pgkeeper's functions use it only for the
 -- conninfo that they are given, and only the roles granted here may call them.
 --
--- This role can make a node master, read every file of the server and re-point its replication. Protect its
--- password like a superuser's. It cannot terminate the sessions of superusers.
+-- This role can make a node master, read every file of the server and re-point its replication. Through
+-- `pgkeeper set` it can change any setting, and so run shell commands on every node. Protect its password
+-- like a superuser's. It cannot terminate the sessions of superusers.
 
 \set ON_ERROR_STOP on
 \if :{?role}
@@ -71,6 +72,9 @@ begin
       then 'grant select, insert, update, delete on pgkeeper.lag_samples to %1$s' end,
     case when to_regclass('pgkeeper.history') is not null
       then 'grant select on pgkeeper.history, pgkeeper.lag_history to %1$s' end,
+    -- pgkeeper set. Whoever writes these tables can run shell commands on every node (SECURITY.md).
+    case when to_regclass('pgkeeper.settings') is not null
+      then 'grant select, insert, update, delete on pgkeeper.settings, pgkeeper.settings_trial to %1$s' end,
     'grant usage, select, update on all sequences in schema pgkeeper to %1$s',
     'grant execute on all functions in schema pgkeeper to %1$s',
 

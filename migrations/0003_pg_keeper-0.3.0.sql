@@ -22,6 +22,20 @@ create table pgkeeper.lag_samples (
 
 create index lag_samples_at on pgkeeper.lag_samples (at);
 
+create table pgkeeper.settings (
+  name   text        not null,
+  value  text,
+  set_at timestamptz not null,
+  set_by text        not null,
+  constraint settings_pkey primary key (name)
+);
+
+create table pgkeeper.settings_trial (
+  id      text  not null,
+  changes jsonb not null,
+  constraint settings_trial_pkey primary key (id)
+);
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
@@ -1977,6 +1991,22 @@ comment on index pgkeeper.lag_samples_at is 'Finds the samples of a period.';
 
 comment on sequence pgkeeper.lag_samples_id_seq is 'Generates lag_samples.id.';
 
+comment on table pgkeeper.settings is 'Settings for every node. Change them with pgkeeper set.';
+
+comment on column pgkeeper.settings.name is 'Name of the setting, in lower case.';
+
+comment on column pgkeeper.settings.value is 'The value, as in postgresql.conf. NULL after a reset.';
+
+comment on column pgkeeper.settings.set_at is 'Time of the change. A worker applies a row again when this changes.';
+
+comment on column pgkeeper.settings.set_by is 'The role that made the change.';
+
+comment on table pgkeeper.settings_trial is 'A change of settings that the workers are asked to check. Used by pgkeeper set.';
+
+comment on column pgkeeper.settings_trial.id is 'Identifies the change in the answers of the workers.';
+
+comment on column pgkeeper.settings_trial.changes is 'The new value of each setting; null for a reset.';
+
 comment on function pgkeeper.setting_quantity(text) is 'The number and the unit of a setting.';
 
 comment on function pgkeeper.setting_ms(text, integer) is 'The value of a duration setting, in milliseconds.';
@@ -2130,6 +2160,8 @@ begin
   for given in
     select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
     from (values ('table', 'pgkeeper.lag_samples', 'pgkeeper.node_state'),
+                 ('table', 'pgkeeper.settings', 'pgkeeper.node_state'),
+                 ('table', 'pgkeeper.settings_trial', 'pgkeeper.node_state'),
                  ('sequence', 'pgkeeper.lag_samples_id_seq', 'pgkeeper.events_id_seq'),
                  ('table', 'pgkeeper.history', 'pgkeeper.status'),
                  ('table', 'pgkeeper.lag_history', 'pgkeeper.status'),
@@ -3507,6 +3539,10 @@ drop function pgkeeper.conninfo_keywords(text);
 drop function pgkeeper.uri_decoded(text);
 
 drop function pgkeeper.setting_quantity(text);
+
+drop table pgkeeper.settings_trial;
+
+drop table pgkeeper.settings;
 
 drop table pgkeeper.lag_samples;
 

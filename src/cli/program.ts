@@ -8,6 +8,7 @@ import { addConnectionOptions } from './connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
+import { addSet } from './set-command.js';
 import { addClone, addRejoin } from './standby-commands.js';
 import type { Finish } from './terminal/exit-codes.js';
 import { programVersion } from './terminal/version.js';
@@ -34,6 +35,7 @@ function addCommands(program: Command, finish: Finish): void {
 
   program.commandsGroup('Planned work:');
   addPlannedWork(program, finish);
+  addSet(program, finish);
 
   program.commandsGroup('Emergencies:');
   addFailover(program, finish);

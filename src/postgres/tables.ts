@@ -92,6 +92,18 @@ export interface EventsTable {
   readonly details: JsonColumn<Readonly<Record<string, unknown>>>;
 }
 
+export interface SettingsTable {
+  readonly name: string;
+  readonly value: string | null;
+  readonly set_at: Date;
+  readonly set_by: string;
+}
+
+export interface SettingsTrialTable {
+  readonly id: string;
+  readonly changes: ColumnType<Readonly<Record<string, string | null>>, string, string>;
+}
+
 export interface NodeStateTable {
   readonly name: string;
   readonly state: string;
@@ -192,6 +204,8 @@ export interface Database {
   readonly status: StatusView;
   readonly repl_status: ReplStatusView;
   readonly lag_samples: LagSamplesTable;
+  readonly settings: SettingsTable;
+  readonly settings_trial: SettingsTrialTable;
   readonly lag_history: LagHistoryView;
   readonly history: HistoryView;
 }

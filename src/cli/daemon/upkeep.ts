@@ -1,8 +1,8 @@
 /**
  * The worker's upkeep, every 10 s. It detects configuration reloads, checks the installed objects, deletes
  * old events, reconciles replication slots, locates the server log, and watches the WAL archive for gaps. It
- * logs what changed. It makes no failover decision, and nothing waits for it. The lag sampler uses its
- * session between two runs.
+ * logs what changed. It makes no failover decision, and nothing waits for it. The lag sampler and
+ * `pgkeeper set` use its session between two runs.
  */
 import type pg from 'pg';
 import type { Note } from '../../core/model/reasons.js';
@@ -15,12 +15,14 @@ import { describeAction, reconcileSlots, type SlotReport } from '../../postgres/
 import { eventBatch, runUpkeep } from '../../postgres/upkeep.js';
 import { nameThatShows } from '../../postgres/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
+import type { WorkerSources } from '../../settings/cluster/trial.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import type { WorkerView } from '../../worker/worker.js';
 import { programVersion } from '../terminal/version.js';
 import { ArchiveUpkeep } from './archive-upkeep.js';
 import { LagSampler } from './lag-sampler.js';
+import { SettingsUpkeep } from './settings-upkeep.js';
 
 const upkeepMs = 10_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
@@ -36,6 +38,7 @@ const deadlineMs = 3000;
 
 export interface WorkerUpkeepOptions {
   readonly settings: () => Settings;
+  readonly sources: WorkerSources;
   readonly logger: Logger;
   /** For the log and the events table. */
   readonly note: (note: Note) => void;
@@ -56,6 +59,7 @@ export class WorkerUpkeep {
   readonly #lagSampler: LagSampler;
   #requestTimer: NodeJS.Timeout | undefined;
   #requestPoll: Promise<void> | null = null;
+  readonly #clusterSettings: SettingsUpkeep;
   #archiverTimer: NodeJS.Timeout | null = null;
   /** A poll of the master's archiver, while it uses the session on the master. */
   #archiverPoll: Promise<void> | null = null;
@@ -75,6 +79,12 @@ export class WorkerUpkeep {
   constructor(options: WorkerUpkeepOptions) {
     this.#options = options;
     this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
+    this.#clusterSettings = new SettingsUpkeep({
+      ...options,
+      mayRun: () => isCalm(this.#view) && this.#view.nodes > 0,
+      withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
+      onReload: () => options.onAnswer(true),
+    });
     this.#lagSampler = new LagSampler({
       ...options,
       mayWrite: () => isCalm(this.#view) && this.#view.state.startsWith('master:') && this.#view.nodes > 0,
@@ -91,6 +101,7 @@ export class WorkerUpkeep {
     this.#timer = setInterval(() => this.#poll(), upkeepMs);
     this.#requestTimer = setInterval(() => this.#pollRequests(), requestTickMs);
     this.#lagSampler.configure();
+    this.#clusterSettings.start();
     this.#poll();
   }
 
@@ -101,6 +112,7 @@ export class WorkerUpkeep {
     clearInterval(this.#requestTimer);
     this.#timer = null;
     this.#lagSampler.stop();
+    this.#clusterSettings.stop();
     this.#archive.interrupt();
     this.#endSessions();
   }
@@ -170,9 +182,15 @@ export class WorkerUpkeep {
 
   #pollRequests(): void {
     if (this.#polling || !isCalm(this.#view) || this.#view.nodes === 0) return;
-    this.#requestPoll = this.#run(this.#options.pollRequests).finally(() => {
+    void this.#runBetweenPolls(this.#options.pollRequests);
+  }
+
+  /** An upkeep run that falls due meanwhile follows at once. */
+  #runBetweenPolls(work: (client: pg.Client) => Promise<void>): Promise<void> {
+    this.#requestPoll = this.#run(work).finally(() => {
       this.#requestPoll = null;
     });
+    return this.#requestPoll;
   }
 
   #run(work: (client: pg.Client) => Promise<void>): Promise<void> {

@@ -111,6 +111,7 @@ class Daemon {
     this.#service = new ServiceManager(process.env, (message) => this.#logger.warn(message));
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
+      sources: request,
       logger: this.#logger,
       note: (note) => this.#worker.note(note),
       slotIsEverywhere: () => this.#worker.slotIsEverywhere(slotNameOf(this.#settings.nodeName)),

@@ -127,6 +127,16 @@ const described: Described = {
     apply_lag: ['bigint', 'NULL', 'never given'],
     time_lag: ['interval', 'NULL', 'never given'],
   },
+  settings: {
+    name: ['text', 'NOT NULL', 'must be given'],
+    value: ['text', 'NULL', 'may be left out'],
+    set_at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
+    set_by: ['text', 'NOT NULL', 'must be given'],
+  },
+  settings_trial: {
+    id: ['text', 'NOT NULL', 'must be given'],
+    changes: ['jsonb', 'NOT NULL', 'must be given'],
+  },
   lag_samples: {
     id: ['bigint', 'NOT NULL', 'may be left out'],
     at: ['timestamp with time zone', 'NOT NULL', 'must be given'],

@@ -18,6 +18,8 @@ const tableRights = pairs({
   requests: everyRow,
   node_plan: everyRow,
   lag_samples: everyRow,
+  settings: everyRow,
+  settings_trial: everyRow,
   cluster_state: 'SELECT, UPDATE',
   cluster_plan: 'SELECT, UPDATE',
   status: 'SELECT',

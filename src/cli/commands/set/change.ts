@@ -1,0 +1,189 @@
+/** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
+import { randomUUID } from 'node:crypto';
+import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
+import {
+  type Changes,
+  readStoredSettings,
+  storeChanges,
+  storeTrial,
+} from '../../../postgres/cluster-settings.js';
+import { standbyNames } from '../../../settings/cluster/names.js';
+import { formatDuration } from '../../../text/duration.js';
+import type { Session } from '../../connection/session.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import { refusal } from './arguments.js';
+import type { Answers, NodeAnswer, NodeAnswers } from './node-answers.js';
+import { nodesIn, outcomesOf, whySilent } from './outcome.js';
+import { retakeVotes } from './retake-votes.js';
+import {
+  changesTiming,
+  failoverMsOf,
+  isSameTiming,
+  leaseName,
+  type NodeTiming,
+  type TimingStep,
+  timingSteps,
+} from './timing-plan.js';
+
+export interface Change {
+  readonly master: Session;
+  readonly answers: NodeAnswers;
+  readonly changes: Changes;
+  /** The longest wait for the workers, in each step. */
+  readonly timeoutMs: number;
+}
+
+/** Returns warnings. */
+export async function makeChange(change: Change): Promise<readonly string[]> {
+  const checked = await checkOnNodes(change);
+  const warnings: string[] = [];
+  if (changesTiming(change.changes)) warnings.push(...(await changeTiming(change, checked.nodes)));
+  else await store(change, change.changes);
+  if (Object.hasOwn(change.changes, standbyNames)) warnings.push(...(await followStandbyNames(change)));
+  return warnings;
+}
+
+function refuseAbsent({ changes }: Change, { cluster, nodes }: Answers): void {
+  const needsAll = changesTiming(changes);
+  const problems = nodes.flatMap(({ name, away }) => {
+    if (away === null) return [];
+    if (name === cluster.registry.master)
+      return [`the master ${name} ${away}, and its worker must check the change`];
+    const rule =
+      'T and lease_ttl change only with every node present, because one that returns with the old values is unsafe';
+    return needsAll ? [`${name} ${away}; ${rule}`] : [];
+  });
+  if (problems.length > 0) throw refusal(exitCodes.refused, problems);
+}
+
+async function checkOnNodes(change: Change): Promise<Answers> {
+  const { master, answers, changes, timeoutMs } = change;
+  refuseAbsent(change, await answers.read());
+  const id = randomUUID();
+  const verdictOf = ({ report }: NodeAnswer) => (report?.trial?.id === id ? report.trial : null);
+  const isSilent = (node: NodeAnswer) => node.away === null && verdictOf(node) === null;
+  await storeTrial(master.client, { id, changes });
+  const found = await answers
+    .until(timeoutMs, ({ nodes }) => !nodes.some(isSilent))
+    .finally(() => storeTrial(master.client, null));
+  const nodesByProblem = new Map<string, string[]>();
+  for (const node of found.nodes)
+    for (const problem of verdictOf(node)?.problems ?? [])
+      nodesByProblem.set(problem, [...(nodesByProblem.get(problem) ?? []), node.name]);
+  if (nodesByProblem.size > 0)
+    throw refusal(
+      exitCodes.usage,
+      [...nodesByProblem].map(([problem, names]) => `on ${names.join(', ')}: ${problem}`),
+    );
+  const silent = found.nodes.filter(isSilent);
+  if (silent.length > 0)
+    throw refusal(
+      exitCodes.timeout,
+      silent.map(
+        ({ name }) =>
+          `the worker of ${name} has not checked the change in ${formatDuration(timeoutMs)}; ${whySilent}`,
+      ),
+    );
+  refuseAbsent(change, found);
+  return found;
+}
+
+async function store({ master, answers, timeoutMs }: Change, changes: Changes): Promise<void> {
+  await storeChanges(master.client, changes);
+  const rows = (await readStoredSettings(master.client)).rows.filter(({ name }) =>
+    Object.hasOwn(changes, name),
+  );
+  // A node that has passed the check may still show the refusal of an earlier change, so that is waited out.
+  await answers.until(
+    timeoutMs,
+    ({ nodes }) => nodesIn(outcomesOf(rows, nodes), 'waiting', 'refused').length === 0,
+  );
+}
+
+function timingsOf(nodes: readonly NodeAnswer[]): readonly NodeTiming[] {
+  const timings = nodes.map(({ name, poll, report }) => {
+    const [before, after] = [poll?.workerSettings, report?.trial?.timing];
+    if (before && after) return { name, before, after };
+    throw refusal(exitCodes.refused, [`the worker of ${name} does not show its T yet; try again in 10 s`]);
+  });
+  const longest = Math.max(...timings.map(({ after }) => after.leaseTtlMs));
+  const shortest = Math.min(...timings.map(({ after }) => failoverMsOf(after)));
+  if (longest >= shortest)
+    throw refusal(exitCodes.usage, [
+      `one node would have lease_ttl ${formatDuration(longest)}, and another a T of only ${formatDuration(shortest)}; set pg_keeper.keepalive_time, keepalive_count and lease_ttl together`,
+    ]);
+  return timings;
+}
+
+async function changeTiming(change: Change, nodes: readonly NodeAnswer[]): Promise<readonly string[]> {
+  const { master, answers, changes, timeoutMs } = change;
+  const timings = timingsOf(nodes);
+  const { rows } = await readStoredSettings(master.client);
+  const steps = timingSteps(changes, timings, rows.find(({ name }) => name === leaseName)?.value ?? null);
+  let leaseMs = Math.max(...timings.map(({ before }) => before.leaseTtlMs));
+  let areVotesNew = true;
+  for (const [index, step] of steps.entries()) {
+    const expected = [...step.expected.values()];
+    const nextLeaseMs = Math.max(...expected.map(({ leaseTtlMs }) => leaseTtlMs));
+    const failoverMs = Math.min(...expected.map(failoverMsOf));
+    say(
+      `step ${index + 1} of ${steps.length}: T = ${formatDuration(failoverMs)}, lease_ttl = ${formatDuration(nextLeaseMs)}`,
+    );
+    await takeStep(change, step, steps.length > 1);
+    if (nextLeaseMs !== leaseMs) {
+      areVotesNew = await retakeVotes(answers, nextLeaseMs, timeoutMs);
+      // The worker trusts a vote for the shorter time from its next renewal, so T must wait for the longer one.
+      if (!areVotesNew && nextLeaseMs < leaseMs && index < steps.length - 1) {
+        say(`waiting ${formatDuration(leaseMs)} for the old lease to end`);
+        await answers.until(leaseMs, () => false);
+      }
+    }
+    leaseMs = nextLeaseMs;
+  }
+  return areVotesNew
+    ? []
+    : [
+        "the master could not spare a vote, so its votes keep the former lease_ttl. That is safe. To have them taken again, restart the master's worker",
+      ];
+}
+
+async function takeStep(change: Change, { changes, expected }: TimingStep, isPinned: boolean): Promise<void> {
+  const isBehind = ({ name, poll }: NodeAnswer) => {
+    const [shown, wanted] = [poll?.workerSettings, expected.get(name)];
+    return !shown || !wanted || !isSameTiming(shown, wanted);
+  };
+  await store(change, changes);
+  const { nodes } = await change.answers.until(change.timeoutMs, (found) => !found.nodes.some(isBehind));
+  const behind = nodes.filter(isBehind).map(({ name }) => name);
+  if (behind.length === 0) return;
+  throw new CommandFailure(exitCodes.timeout, `the worker of ${behind.join(', ')} has not taken this step`, [
+    'The cluster is safe as it is. pgkeeper set, without arguments, shows what each node has.',
+    ...(isPinned
+      ? [`When every node is back, repeat the command, and add ${leaseName}=VALUE or --reset ${leaseName}.`]
+      : []),
+  ]);
+}
+
+/** The master's worker changes the value in force by itself, in steps. */
+async function followStandbyNames({ answers, changes, timeoutMs }: Change): Promise<readonly string[]> {
+  const value = changes[standbyNames] ?? null;
+  if (value === null)
+    return [
+      `${standbyNames} now comes from each server's postgresql.conf; see in pgkeeper status that sync is as you want it`,
+    ];
+  const isStored = ({ cluster: { registry } }: Answers) =>
+    value.trim() === ''
+      ? registry.syncWish === ''
+      : isSameWish(value, registry.syncWish, registry.master ?? '');
+  const found = await answers.until(timeoutMs, isStored);
+  const { master, nodes } = found.cluster.registry;
+  if (!isStored(found))
+    return [`the worker of ${master} has not put ${standbyNames} in force yet; see pgkeeper events`];
+  if (value.trim() === '')
+    return ['synchronous replication is off: a failover can lose acknowledged commits'];
+  const wish = resolveWish(value, master ?? '', null, nodes);
+  return wish.kind === 'wish' && namesNobody(wish)
+    ? [`${standbyNames} names no standby of this cluster: a failover can lose acknowledged commits`]
+    : [];
+}

@@ -1,0 +1,102 @@
+/** Asks every node what its worker has checked and applied, through the registered conninfos. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { readServerFile } from '../../../postgres/cluster-settings.js';
+import { classifyFailure } from '../../../postgres/failure.js';
+import { KeptSession } from '../../../postgres/kept-session.js';
+import { parseReport, reportFileName, type SetReport } from '../../../settings/cluster/report.js';
+import {
+  answered,
+  type ClusterPoll,
+  type NodePoll,
+  pollCluster,
+  serverPollDeadlineMs,
+  workerStateOf,
+} from '../../cluster/cluster-poll.js';
+import type { Answered } from '../../cluster/server-poll.js';
+import { failureText } from '../../connection/failure-text.js';
+import type { Session } from '../../connection/session.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+
+export interface NodeAnswer {
+  readonly name: string;
+  /** Why the node cannot take a change now. Null if it can. */
+  readonly away: string | null;
+  readonly poll: Answered | null;
+  readonly report: SetReport | null;
+}
+
+export interface Answers {
+  readonly cluster: ClusterPoll;
+  readonly nodes: readonly NodeAnswer[];
+}
+
+const pollMs = 400;
+
+export class NodeAnswers {
+  readonly #master: Session;
+  readonly #sessions = new Map<string, KeptSession>();
+
+  constructor(master: Session) {
+    this.#master = master;
+  }
+
+  async read(): Promise<Answers> {
+    const cluster = await pollCluster(this.#master);
+    if (cluster === null)
+      throw new CommandFailure(exitCodes.refused, 'no node is registered', [
+        'On the master: pgkeeper add-node NAME CONNINFO',
+      ]);
+    const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
+    return { cluster, nodes: await Promise.all(nodes.map((node) => this.#answerOf(cluster, node))) };
+  }
+
+  /** Returns the first answers that are `done`, or the last ones when the time is up. */
+  async until(timeoutMs: number, done: (answers: Answers) => boolean): Promise<Answers> {
+    const endsAt = performance.now() + timeoutMs;
+    for (;;) {
+      const answers = await this.read();
+      if (done(answers) || performance.now() >= endsAt) return answers;
+      await delay(pollMs);
+    }
+  }
+
+  end(): void {
+    for (const session of this.#sessions.values()) session.end();
+  }
+
+  async #answerOf(cluster: ClusterPoll, node: NodePoll): Promise<NodeAnswer> {
+    const { name, conninfo } = node.voter;
+    if (node.poll.kind === 'silent')
+      return {
+        name,
+        away: `cannot be reached (${failureText(node.poll.failure)})`,
+        poll: null,
+        report: null,
+      };
+    const session = this.#sessions.get(name) ?? new KeptSession('pgkeeper set');
+    this.#sessions.set(name, session);
+    try {
+      const text = await session.run(conninfo, serverPollDeadlineMs, (client) =>
+        readServerFile(client, reportFileName),
+      );
+      return { name, away: whyAway(cluster, name), poll: node.poll, report: parseReport(text, name) };
+    } catch (error) {
+      return {
+        name,
+        away: `cannot be asked (${failureText(classifyFailure(error))})`,
+        poll: node.poll,
+        report: null,
+      };
+    }
+  }
+}
+
+function whyAway(cluster: ClusterPoll, name: string): string | null {
+  const state = workerStateOf(cluster, name);
+  if (state === null) return 'has no running worker';
+  if (!/^(master:.*|standby:(connected|ready)|maintenance)$/.test(state)) return `is in the state ${state}`;
+  const { master } = cluster.registry;
+  const senders = answered(cluster.nodes.find(({ voter }) => voter.name === master))?.observation.replication;
+  const streams = senders === undefined || name === master || senders.some((row) => row.name === name);
+  return streams ? null : 'does not stream from the master';
+}

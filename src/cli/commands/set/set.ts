@@ -1,0 +1,89 @@
+/** `pgkeeper set`: changes settings on every node, or lists what it has set. */
+import { beginSetting, type Changes, readStoredSettings } from '../../../postgres/cluster-settings.js';
+import { unavailableBy } from '../../../postgres/optional-objects.js';
+import { parseDuration } from '../../../text/duration.js';
+import { notOnStandby, onMaster } from '../../cluster/on-master.js';
+import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
+import { type Session, withSession } from '../../connection/session.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../terminal/output.js';
+import { changesOf } from './arguments.js';
+import { makeChange } from './change.js';
+import { NodeAnswers } from './node-answers.js';
+import { nodesIn, outcomeLines, outcomesOf, type SettingOutcome } from './outcome.js';
+
+export interface SetOptions extends ConnectionOptions {
+  readonly reset?: readonly string[];
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+interface Result {
+  readonly settings: readonly SettingOutcome[];
+  readonly warnings: readonly string[];
+}
+
+export async function runSet(assignments: readonly string[], options: SetOptions): Promise<ExitCode> {
+  const changes = changesOf(assignments, options.reset ?? []);
+  const timeout = parseDuration(options.timeout);
+  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const isList = Object.keys(changes).length === 0;
+  const conninfo = conninfoOf(options);
+  const { settings, warnings } = await (isList
+    ? withSession(conninfo, (session) => withAnswers(session, (answers) => list(session, answers)))
+    : onMaster(conninfo, (session) =>
+        withAnswers(session, (answers) => change(session, answers, changes, timeout.ms)),
+      ));
+  if (options.json === true)
+    printJson({ settings, pending_restart: nodesIn(settings, 'pending-restart'), warnings });
+  else if (settings.length > 0) print(outcomeLines(settings).join('\n'));
+  else say('nothing is set for the whole cluster; to change a setting: pgkeeper set NAME=VALUE');
+  for (const warning of warnings) say(`warning: ${warning}`);
+  if (isList) return exitCodes.done;
+  if (nodesIn(settings, 'refused', 'overridden').length > 0) return exitCodes.failed;
+  return nodesIn(settings, 'waiting').length > 0 ? exitCodes.timeout : exitCodes.done;
+}
+
+async function withAnswers(
+  session: Session,
+  work: (answers: NodeAnswers) => Promise<Result>,
+): Promise<Result> {
+  const answers = new NodeAnswers(session);
+  try {
+    return await work(answers);
+  } catch (error) {
+    if (error instanceof CommandFailure) throw error;
+    if (!['42P01', '42501'].includes(String((error as { code?: unknown }).code))) throw sqlFailure(error);
+    throw new CommandFailure(exitCodes.failed, unavailableBy(error, 'pgkeeper.settings').message);
+  } finally {
+    answers.end();
+  }
+}
+
+/** A reset is listed only until every node has applied it. */
+async function list(session: Session, answers: NodeAnswers): Promise<Result> {
+  const { nodes } = await answers.read();
+  const all = outcomesOf((await readStoredSettings(session.client)).rows, nodes);
+  const isOpen = (one: SettingOutcome) => one.nodes.some(({ state }) => state !== 'applied');
+  return { settings: all.filter((one) => one.value !== null || isOpen(one)), warnings: [] };
+}
+
+async function change(
+  master: Session,
+  answers: NodeAnswers,
+  changes: Changes,
+  timeoutMs: number,
+): Promise<Result> {
+  const { cluster } = await answers.read();
+  if ((await readStoredSettings(master.client)).replayedUntil !== null) throw notOnStandby(cluster, 'set');
+  if (!(await beginSetting(master.client)))
+    throw new CommandFailure(exitCodes.refused, 'another pgkeeper set is running', [
+      'Try again when it has ended.',
+    ]);
+  const warnings = await makeChange({ master, answers, changes, timeoutMs });
+  const rows = (await readStoredSettings(master.client)).rows.filter(({ name }) =>
+    Object.hasOwn(changes, name),
+  );
+  return { settings: outcomesOf(rows, (await answers.read()).nodes), warnings };
+}

@@ -1,0 +1,213 @@
+/**
+ * The worker's part of `pgkeeper set`. It reads the two tables on the local server, checks each change on this
+ * host, writes it into the server's files, and reports. It touches the disk only when the tables have changed
+ * or the server has reloaded. No decision of the worker waits for it.
+ */
+import { join } from 'node:path';
+import type pg from 'pg';
+import type { Logger } from '../../logging.js';
+import {
+  type Changes,
+  canReadSettings,
+  readParameters,
+  readServerUse,
+  readStoredSettings,
+  reloadServer,
+  type StoredSettings,
+} from '../../postgres/cluster-settings.js';
+import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { standbyNames } from '../../settings/cluster/names.js';
+import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
+import {
+  formatSetFile,
+  includeSetFile,
+  parseSetFile,
+  removeOverrides,
+  type SetLine,
+  setFileOf,
+  textIfThere,
+  unappliedRows,
+  writeLike,
+} from '../../settings/cluster/set-file.js';
+import { tryChanges, type WorkerSources } from '../../settings/cluster/trial.js';
+import type { Settings } from '../../settings/settings.js';
+import { messageOf } from '../../text/error-text.js';
+
+const idleMs = 2000;
+/** The interval for `busyForMs` after a change, because the next step of the command follows at once. */
+const busyMs = 250;
+const busyForMs = 10_000;
+/** How soon a change that failed is tried again, and how soon missing tables are looked for again. */
+const retryMs = 10_000;
+
+export interface SettingsUpkeepOptions {
+  readonly settings: () => Settings;
+  readonly sources: WorkerSources;
+  readonly logger: Logger;
+  /** False while an election is near. */
+  readonly mayRun: () => boolean;
+  /** Null if the session is busy. */
+  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void> | null;
+  readonly onReload: () => void;
+}
+
+export class SettingsUpkeep {
+  readonly #options: SettingsUpkeepOptions;
+  #timer: NodeJS.Timeout | null = null;
+  #hasTables = false;
+  #lookForTablesAt = 0;
+  /** What the last run acted on. */
+  #handled = '';
+  #tables = '';
+  #busyUntil = 0;
+  #retryAt = Number.POSITIVE_INFINITY;
+  #trial: SetReport['trial'] = null;
+  #problemsSaid = '';
+
+  constructor(options: SettingsUpkeepOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#timer = setTimeout(() => void this.#tick(), performance.now() < this.#busyUntil ? busyMs : idleMs);
+  }
+
+  stop(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
+  }
+
+  async #tick(): Promise<void> {
+    const { mayRun, withSession, logger } = this.#options;
+    if (mayRun() && performance.now() >= this.#lookForTablesAt)
+      await withSession((client) =>
+        this.#run(client).catch((error: unknown) => {
+          this.#hasTables = false;
+          logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
+        }),
+      );
+    if (this.#timer !== null) this.start();
+  }
+
+  async #run(client: pg.Client): Promise<void> {
+    this.#hasTables ||= await canReadSettings(client);
+    if (!this.#hasTables) {
+      this.#lookForTablesAt = performance.now() + retryMs;
+      return;
+    }
+    const stored = await readStoredSettings(client);
+    if (stored.rows.length === 0 && stored.trial === null) return;
+    const tables = JSON.stringify([stored.rows, stored.trial]);
+    if (tables !== this.#tables) this.#busyUntil = performance.now() + busyForMs;
+    this.#tables = tables;
+    if (this.#handled === tables + stored.loadedAt && performance.now() < this.#retryAt) return;
+    this.#handled = tables + stored.loadedAt;
+    this.#retryAt = performance.now() + retryMs;
+    if (await this.#follow(client, stored)) this.#retryAt = Number.POSITIVE_INFINITY;
+  }
+
+  #directory(): DataDirectory {
+    const directory = readDataDirectory(this.#options.settings().dataDirectory ?? '');
+    if (typeof directory === 'string') throw new Error(directory);
+    return directory;
+  }
+
+  /** Returns true if the server's files have every row. */
+  async #follow(client: pg.Client, { rows, trial, replayedUntil }: StoredSettings): Promise<boolean> {
+    const { path, configFile } = this.#directory();
+    const readLines = async () => parseSetFile(await textIfThere(setFileOf(configFile)));
+    const before = await readLines();
+    const due = unappliedRows(rows, before, replayedUntil);
+    const problems = await this.#apply(client, before, due).catch((error: unknown) => [messageOf(error)]);
+    this.#sayProblems(problems);
+    if (trial !== null && trial.id !== this.#trial?.id) {
+      const changes = { ...(problems.length > 0 ? changesOf(due) : {}), ...trial.changes };
+      this.#trial = { id: trial.id, ...(await this.#try(client, changes)) };
+    }
+    const lines = problems.length > 0 ? before : await readLines();
+    const report: SetReport = {
+      node: this.#options.settings().nodeName,
+      trial: this.#trial,
+      applied: Object.fromEntries(lines.map(({ name, setAt }) => [name, setAt])),
+      overridden: overridesOf(this.#directory(), lines),
+      problems,
+    };
+    const [file, text] = [join(path, reportFileName), JSON.stringify(report)];
+    if ((await textIfThere(file)) !== text) await writeLike(join(path, 'PG_VERSION'), file, text);
+    return problems.length === 0 && rows.every(({ name, setAt }) => report.applied[name] === setAt);
+  }
+
+  async #try(client: pg.Client, changes: Changes): Promise<Verdict> {
+    const { settings, sources } = this.#options;
+    const [parameters, use] = [await readParameters(client), await readServerUse(client)];
+    try {
+      const directory = this.#directory();
+      return await tryChanges(changes, { directory, parameters, use, settings: settings(), sources });
+    } catch (error) {
+      return { problems: [`the worker could not check the change: ${messageOf(error)}`], timing: null };
+    }
+  }
+
+  /** Applies all of `due` or nothing, and returns the problems. A node that was away has not checked it yet. */
+  async #apply(
+    client: pg.Client,
+    lines: readonly SetLine[],
+    due: readonly SetLine[],
+  ): Promise<readonly string[]> {
+    const { path, configFile } = this.#directory();
+    if (due.length === 0) {
+      // A tool that manages postgresql.conf may have removed the include line.
+      if (lines.some(({ value }) => value !== null) && (await includeSetFile(configFile, false)))
+        await this.#reload(client, `added the line that includes ${setFileOf(configFile)} again`);
+      return [];
+    }
+    const { problems } = await this.#try(client, changesOf(due));
+    if (problems.length > 0) return problems;
+    const names = due.map(({ name }) => name);
+    const next = [...lines.filter(({ name }) => !names.includes(name)), ...due];
+    await includeSetFile(configFile, true);
+    // The synchronous_standby_names in postgresql.auto.conf is the one in force, and belongs to the core.
+    const overridable = names.filter((name) => name !== standbyNames);
+    const autoFile = join(path, 'postgresql.auto.conf');
+    const write = (all: readonly SetLine[]) =>
+      writeLike(configFile, setFileOf(configFile), formatSetFile(all));
+    // The new values are written without their times first. After a crash between these steps the change is
+    // still due, and the server starts with the old or the new value, never with its default.
+    await write(next.map((line) => (names.includes(line.name) ? { ...line, setAt: '' } : line)));
+    const removed = await removeOverrides(autoFile, overridable);
+    await write(next);
+    const replaced = removed.length === 0 ? '' : `; removed from postgresql.auto.conf: ${removed.join(', ')}`;
+    await this.#reload(client, `applied from pgkeeper set: ${names.join(', ')}${replaced}`);
+    return [];
+  }
+
+  async #reload(client: pg.Client, message: string): Promise<void> {
+    this.#options.logger.info(message);
+    await reloadServer(client);
+    this.#options.onReload();
+  }
+
+  #sayProblems(problems: readonly string[]): void {
+    const text = problems.join('; ');
+    if (text !== '' && text !== this.#problemsSaid)
+      this.#options.logger.warn(`the settings of pgkeeper set are not applied on this node: ${text}`);
+    this.#problemsSaid = text;
+  }
+}
+
+function changesOf(lines: readonly SetLine[]): Changes {
+  return Object.fromEntries(lines.map(({ name, value }) => [name, value]));
+}
+
+function overridesOf({ contents }: DataDirectory, lines: readonly SetLine[]): SetReport['overridden'] {
+  return Object.fromEntries(
+    lines.flatMap(({ name, value }) => {
+      const last = contents.entries.findLast(
+        (entry) =>
+          entry.name === name && !(name === standbyNames && entry.path.endsWith('/postgresql.auto.conf')),
+      );
+      if (value === null || last === undefined || last.value === value) return [];
+      return [[name, `${last.path} line ${last.line}`]];
+    }),
+  );
+}

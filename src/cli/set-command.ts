@@ -1,0 +1,27 @@
+/** Declares `pgkeeper set`: its arguments and options. See program.ts. */
+import type { Command } from 'commander';
+import { addConnectionOptions } from './connection/connection-options.js';
+import type { Finish } from './terminal/exit-codes.js';
+
+export function addSet(program: Command, finish: Finish): void {
+  const set = program
+    .command('set')
+    .summary('Change a setting on every node')
+    .description(
+      'Change settings of PostgreSQL or pgkeeper (pg_keeper.NAME) on every node. Each node checks the ' +
+        'change first. Without arguments, list what is set. Run it on any node.',
+    )
+    .argument('[name=value...]', 'the new values; all of them are set, or none');
+  addConnectionOptions(set)
+    .option(
+      '--reset <name>',
+      "go back to the value in each server's postgresql.conf; may be repeated",
+      (name: string, names: readonly string[] = []) => [...names, name],
+    )
+    .option('--timeout <duration>', 'how long to wait for the workers in each step', '30s')
+    .option('--json', 'print JSON')
+    .action(async (assignments: string[], options) => {
+      const { runSet } = await import('./commands/set/set.js');
+      finish(await runSet(assignments, options));
+    });
+}

@@ -1,0 +1,80 @@
+/** Which settings can be the same on every node, and which values a cluster cannot run with. Pure. */
+import { parseBoolean } from '../../text/setting-values.js';
+import { inFile, suggestion } from '../misspellings.js';
+import { definitionOf } from '../settings.js';
+
+export const keeperPrefix = 'pg_keeper.';
+export const standbyNames = 'synchronous_standby_names';
+
+const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
+
+/** Addresses, names and paths of one host. */
+const perNode = words(`port listen_addresses unix_socket_directories cluster_name bonjour_name data_directory
+  config_file hba_file ident_file external_pid_file stats_temp_directory promote_trigger_file
+  recovery_min_apply_delay pg_keeper.node_name pg_keeper.conninfo pg_keeper.data_directory
+  pg_keeper.bin_directory`);
+
+const managed = words(`primary_conninfo primary_slot_name wal_retrieve_retry_interval pg_keeper.fenced
+  pg_keeper.diverged`);
+
+/** These may be the same on every node, but a difference is no surprise. */
+const oftenPerNode =
+  /^(ssl_.*_(file|dir)|ssl_passphrase_command|krb_server_keyfile|log_directory|log_filename|syslog_ident|event_source|unix_socket_group|dynamic_library_path|extension_control_path)$/;
+
+const perSession = words(
+  'transaction_isolation transaction_read_only transaction_deferrable application_name',
+);
+
+/** The workers depend on these. */
+const mustBeOn = words('hot_standby allow_alter_system track_activities');
+
+/** PostgreSQL only logs a list that it cannot parse, and then loads none of its libraries. */
+const libraryList = /^\s*$|^\s*("[^"]+"\s*|[^,"\s][^,"]*)(,\s*("[^"]+"\s*|[^,"\s][^,"]*))*$/;
+
+/** Lower case, and the main spelling of a pg_keeper setting that has an alias. */
+export function canonicalName(given: string): string {
+  const name = given.trim().toLowerCase();
+  const definition = name.startsWith(keeperPrefix)
+    ? definitionOf(name.slice(keeperPrefix.length))
+    : undefined;
+  return definition === undefined ? name : `${keeperPrefix}${definition.name}`;
+}
+
+/** Why this setting cannot be set for the whole cluster, or null. */
+export function nameProblem(name: string): string | null {
+  if (!/^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)*$/.test(name) || /^include(_dir|_if_exists)?$/.test(name))
+    return `"${name}" is not the name of a setting`;
+  if (perNode.has(name)) return `${name} belongs to one node; set it in that node's postgresql.conf`;
+  if (managed.has(name)) return `${name} is managed by pgkeeper on each node, and cannot be set`;
+  if (name.startsWith('recovery_target')) return `${name} would keep a standby from following its master`;
+  if (perSession.has(name)) return `${name} belongs to one session; use SET there`;
+  const [, own] = /^pg_?keeper\.(.*)$/.exec(name) ?? [];
+  if (own === undefined) return null;
+  if (definitionOf(own) === undefined) return `there is no setting ${name}${suggestion(own, inFile)}`;
+  return name.startsWith(keeperPrefix) ? null : `there is no setting ${name}; write ${keeperPrefix}${own}`;
+}
+
+/** Why no cluster can run with this value, or null. Each host checks the rest (trial.ts). */
+export function valueProblem(name: string, value: string): string | null {
+  if (/(?!\t)\p{Cc}/u.test(value)) return `the value of ${name} must be one line without control characters`;
+  if (name === 'wal_level' && value.trim().toLowerCase() === 'minimal')
+    return 'wal_level = minimal allows no replication; use replica or logical';
+  if (mustBeOn.has(name) && parseBoolean(value) === false) return `${name} must stay on: the workers need it`;
+  if (name.endsWith('_preload_libraries') && !libraryList.test(value))
+    return `${name} must be a list of libraries, separated by commas`;
+  return name === 'pg_keeper.pgbouncer' && /password\s*=|:\/\/[^/@]*:[^/@]*@/.test(value)
+    ? `${name} has a password, which would be stored in a table; put it into the password file of each worker`
+    : null;
+}
+
+/** The problems that need no server to be found. */
+export function changeProblems(changes: Readonly<Record<string, string | null>>): readonly string[] {
+  return Object.entries(changes).flatMap(
+    ([name, value]) => nameProblem(name) ?? (value === null ? null : valueProblem(name, value)) ?? [],
+  );
+}
+
+/** True if nodes are expected to have different values. */
+export function differsByNature(name: string): boolean {
+  return name === standbyNames || oftenPerNode.test(name) || nameProblem(name) !== null;
+}

@@ -1,0 +1,131 @@
+/**
+ * The file into which a worker writes the settings of `pgkeeper set`. It lies beside postgresql.conf, which
+ * includes it. A rewind or a fresh copy keeps both, as it keeps every configuration file. Each line carries
+ * the time of its change, so the file itself records what has been applied.
+ */
+import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { SettingRow } from '../../postgres/cluster-settings.js';
+import { parseLine } from '../../process/configuration-file.js';
+
+export const setFileName = 'pgkeeper.set.conf';
+const includeLine = `include_if_exists = '${setFileName}'  # written by pgkeeper set; keep this line last`;
+const heading = '# Written by "pgkeeper set". Change these values with that command, not here.';
+
+export type SetLine = Pick<SettingRow, 'name' | 'value' | 'setAt'>;
+
+export function setFileOf(configFile: string): string {
+  return join(dirname(configFile), setFileName);
+}
+
+export function settingLine(name: string, value: string): string {
+  return `${name} = '${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
+}
+
+export function formatSetFile(lines: readonly SetLine[]): string {
+  const texts = lines.map(({ name, value, setAt }) =>
+    value === null ? `# ${name} reset ${setAt}` : `${settingLine(name, value)}  # ${setAt}`,
+  );
+  return `${[heading, ...texts].join('\n')}\n`;
+}
+
+export function parseSetFile(text: string): readonly SetLine[] {
+  return text.split('\n').flatMap((raw): SetLine[] => {
+    const [, name, resetAt] = /^# (\S+) reset (\S+)$/.exec(raw) ?? [];
+    if (name !== undefined && resetAt !== undefined) return [{ name, value: null, setAt: resetAt }];
+    const line = parseLine(raw);
+    return line ? [{ ...line, setAt: /# (\S+Z)$/.exec(raw)?.[1] ?? '' }] : [];
+  });
+}
+
+/**
+ * The rows that the file lacks. After a rewind or a restore the file can be newer than the table. Such a line
+ * stays until replay has passed its time, so that the server does not go through old values again.
+ */
+export function unappliedRows(
+  rows: readonly SetLine[],
+  lines: readonly SetLine[],
+  replayedUntil: string | null,
+): readonly SetLine[] {
+  return rows.filter((row) => {
+    const line = lines.find(({ name }) => name === row.name);
+    if (line === undefined) return true;
+    if (line.setAt === row.setAt) return line.value !== row.value;
+    return line.setAt < row.setAt || replayedUntil === null || replayedUntil >= line.setAt;
+  });
+}
+
+export async function textIfThere(path: string): Promise<string> {
+  return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return '';
+    throw error;
+  });
+}
+
+/** Replaces a file atomically, with the owner and mode of the file `model`. It never blocks the event loop. */
+export async function writeLike(model: string, path: string, text: string | Uint8Array): Promise<void> {
+  const { uid, gid, mode } = await stat(model);
+  const temporary = `${path}.new`;
+  try {
+    const file = await open(temporary, 'w', 0o600);
+    try {
+      if (process.getuid?.() === 0) await file.chown(uid, gid);
+      await file.chmod(mode & 0o666);
+      await file.writeFile(text);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await rename(temporary, path);
+  } finally {
+    await rm(temporary, { force: true });
+  }
+}
+
+export function isIncludeLine(line: ReturnType<typeof parseLine>): boolean {
+  return line?.name === 'include_if_exists' && line.value === setFileName;
+}
+
+/** Appends the include line, unless it is there and no later line can override the file. */
+export async function includeSetFile(configFile: string, mustBeLast: boolean): Promise<boolean> {
+  const lines = (await readFile(configFile, 'utf8')).split('\n').flatMap((raw) => parseLine(raw) ?? []);
+  const at = lines.findLastIndex(isIncludeLine);
+  if (at >= 0 && !(mustBeLast && at < lines.length - 1)) return false;
+  await appendFile(configFile, `\n${includeLine}\n`);
+  return true;
+}
+
+/**
+ * Blanks the lines of these settings in postgresql.auto.conf, which would override the file. Returns their
+ * names.
+ *
+ * The file is changed in place. Replacing it could undo a concurrent ALTER SYSTEM, by which workers store a
+ * ballot or a commit hold. The first byte alone makes the line a comment, so no reader sees half a line.
+ */
+export async function removeOverrides(
+  autoFile: string,
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const file = await open(autoFile, 'r+').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return null;
+    throw error;
+  });
+  if (file === null) return [];
+  const removed: string[] = [];
+  try {
+    let offset = 0;
+    for (const raw of (await file.readFile('latin1')).split('\n')) {
+      const name = parseLine(raw)?.name;
+      if (name !== undefined && names.includes(name)) {
+        await file.write('#', offset);
+        await file.write(' '.repeat(raw.length - 1), offset + 1);
+        removed.push(name);
+      }
+      offset += raw.length + 1;
+    }
+    if (removed.length > 0) await file.sync();
+  } finally {
+    await file.close();
+  }
+  return removed;
+}

@@ -1,0 +1,146 @@
+/**
+ * Finds out whether PostgreSQL would start on this host with a configuration. It runs the server's own
+ * program on a scratch directory. Every run ends before it allocates shared memory or opens a port.
+ */
+import { chown, copyFile, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir, totalmem } from 'node:os';
+import { join, resolve } from 'node:path';
+import { bytesOfText } from '../../process/raw-text.js';
+import { type CommandResult, runProgram } from '../../process/run-command.js';
+import { formatBytes } from '../../text/bytes.js';
+import { parseList } from '../../text/setting-values.js';
+import { settingLine, textIfThere } from './set-file.js';
+
+export interface TrialStart {
+  readonly postgres: string;
+  readonly major: number;
+  readonly dataDirectory: string;
+  /** The whole configuration. */
+  readonly values: ReadonlyMap<string, string>;
+  /** The settings whose warnings count as problems. */
+  readonly changed: readonly string[];
+}
+
+const deadlineMs = 20_000;
+/** These would lead the trial to the files of the real server. */
+const leftOut = ['data_directory', 'config_file', 'hba_file', 'ident_file', 'external_pid_file'];
+/** The last library to load. It does not exist, so the start ends when all the others are loaded. */
+const lastLibrary = 'pgkeeper_end_of_trial';
+/** Plain messages, and no socket even if a run should get that far. */
+const fixedOptions = [
+  'listen_addresses=',
+  'unix_socket_directories=',
+  'lc_messages=C',
+  'log_line_prefix=',
+  'log_destination=stderr',
+  'log_min_messages=warning',
+  'log_error_verbosity=default',
+];
+
+/** Returns the problems; none if the server would start. */
+export async function tryStart(trial: TrialStart): Promise<readonly string[]> {
+  const folder = await mkdtemp(join(tmpdir(), 'pgkeeper-trial-'));
+  try {
+    await fillScratch(folder, trial);
+    return await problemsIn(folder, trial);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function fillScratch(folder: string, { dataDirectory, values }: TrialStart): Promise<void> {
+  const defaults = new Map([
+    ['ssl_cert_file', 'server.crt'],
+    ['ssl_key_file', 'server.key'],
+  ]);
+  const lines = [...new Map([...defaults, ...values])]
+    .filter(([name]) => !leftOut.includes(name))
+    .map(([name, value]) => {
+      const isPath = /^ssl_.*_(file|dir)$/.test(name) && value !== '';
+      return settingLine(name, isPath ? resolve(dataDirectory, value) : value);
+    });
+  const copied = ['PG_VERSION', 'global/pg_control'];
+  await mkdir(join(folder, 'global'));
+  for (const name of copied) await copyFile(join(dataDirectory, name), join(folder, name));
+  await writeFile(join(folder, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
+  await writeFile(join(folder, 'postgresql.auto.conf'), '');
+  if (process.getuid?.() !== 0) return;
+  const { uid, gid } = await stat(dataDirectory);
+  for (const name of ['global', 'postgresql.conf', 'postgresql.auto.conf', ...copied, '.'])
+    await chown(join(folder, name), uid, gid);
+}
+
+async function problemsIn(folder: string, trial: TrialStart): Promise<readonly string[]> {
+  const run = (...args: readonly string[]): Promise<CommandResult> =>
+    runProgram(trial.postgres, [...args, '-D', folder, ...fixedOptions.flatMap((one) => ['-c', one])], {
+      deadlineMs,
+      asOwnerOf: trial.dataDirectory,
+      environment: { LC_ALL: 'C' },
+      readsAll: true,
+    });
+  const buffers = await run('-C', 'shared_buffers');
+  if (!buffers.ok) return [failureText(buffers, folder)];
+  const loaded = await run('-c', `shared_preload_libraries=${librariesOf(trial.values)}`);
+  if (!loaded.output.includes(lastLibrary))
+    return [`the server would not start: ${failureText(loaded, folder)}`];
+  const warnings = messagesOf(loaded.output).filter((line) =>
+    trial.changed.some((name) => line.includes(`"${name}"`)),
+  );
+  if (warnings.length > 0) return warnings;
+  // PostgreSQL 14 cannot compute the whole size. There the buffers of 8 kB stand for it.
+  if (trial.major < 15) return memoryProblems(lastNumber(buffers) * 8192, trial.values);
+  const size = await run('-C', 'shared_memory_size');
+  if (!size.ok) return [`the server would not start: ${failureText(size, folder)}`];
+  return memoryProblems(lastNumber(size) * 2 ** 20, trial.values);
+}
+
+/** Includes the libraries that sessions load: if one is missing, nobody can connect. */
+function librariesOf(values: ReadonlyMap<string, string>): string {
+  const listOf = (name: string) => parseList(values.get(name) ?? '').filter((one) => one !== '');
+  const local = listOf('local_preload_libraries').map((one) =>
+    one.includes('/') ? one : `$libdir/plugins/${one}`,
+  );
+  const others = [
+    ...listOf('session_preload_libraries'),
+    ...local,
+    ...listOf('archive_library'),
+    lastLibrary,
+  ];
+  // The server's own list stays as it was written, so that a syntax error in it shows.
+  const shared = values.get('shared_preload_libraries')?.trim() ?? '';
+  return [...(shared === '' ? [] : [shared]), ...others.map((one) => `"${one.replaceAll('"', '""')}"`)].join(
+    ',',
+  );
+}
+
+function lastNumber({ output }: CommandResult): number {
+  return Number(output.split('\n').findLast((line) => /^\d+$/.test(line)));
+}
+
+function messagesOf(output: string): readonly string[] {
+  return output
+    .split('\n')
+    .map((line) => line.replace(/^.*?\b(LOG|WARNING|ERROR|FATAL|DETAIL|HINT): {2}|^\S*postgres: /, ''))
+    .filter(
+      (line) =>
+        line !== '' && !/^configuration file .* contains errors|^database system is shut down/.test(line),
+    );
+}
+
+function failureText(result: CommandResult, folder: string): string {
+  if (result.timedOut) return `postgres did not finish its check in ${deadlineMs / 1000} s`;
+  const place = new RegExp(` in file "${folder.replace(/\W/g, '\\$&')}[^"]*" line \\d+`, 'g');
+  return messagesOf(result.output).join('; ').replace(place, '') || `postgres ended with ${result.exit}`;
+}
+
+async function memoryProblems(
+  bytes: number,
+  values: ReadonlyMap<string, string>,
+): Promise<readonly string[]> {
+  const need = `the server would need ${formatBytes(bytes)} of shared memory`;
+  if (bytes > totalmem()) return [`${need}, and the host has ${formatBytes(totalmem())} of memory`];
+  if (!/^(on|true|yes|1)$/i.test(values.get('huge_pages') ?? '')) return [];
+  const [, kilobytes] = /^Hugetlb:\s+(\d+)/m.exec(await textIfThere('/proc/meminfo')) ?? [];
+  const huge = Number(kilobytes) * 1024;
+  return bytes > huge ? [`${need} in huge pages, and the host has reserved ${formatBytes(huge)}`] : [];
+}

@@ -1,0 +1,186 @@
+/** Checks a change of settings on one node: against its worker, its server's state and its host. */
+import { access, constants, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { parseStandbyNames } from '../../core/formats/standby-names.js';
+import type { Changes, Parameter, ServerUse } from '../../postgres/cluster-settings.js';
+import { type FileEntry, readConfigurationFile } from '../../process/configuration-file.js';
+import type { DataDirectory } from '../../process/data-directory.js';
+import { parseInteger } from '../../text/setting-values.js';
+import { judge } from '../check.js';
+import type { LoadRequest } from '../load.js';
+import type { Settings } from '../settings.js';
+import { describeSource, entriesOfEnvironment, entriesOfFile, mergeEntries } from '../sources.js';
+import { changeProblems, keeperPrefix, standbyNames } from './names.js';
+import type { Verdict } from './report.js';
+import { setFileOf } from './set-file.js';
+import { tryStart } from './trial-start.js';
+
+export type WorkerSources = Pick<LoadRequest, 'configFile' | 'env' | 'flags'>;
+
+export interface TrialNode {
+  readonly directory: DataDirectory;
+  readonly parameters: ReadonlyMap<string, Parameter>;
+  readonly use: ServerUse;
+  readonly settings: Pick<Settings, 'nodeName' | 'ownConninfo' | 'dataDirectory' | 'binDirectory'>;
+  readonly sources: WorkerSources;
+}
+
+const refused = (problems: readonly string[]): Verdict => ({ problems, timing: null });
+
+export async function tryChanges(changes: Changes, node: TrialNode): Promise<Verdict> {
+  const { directory, use } = node;
+  const general = changeProblems(changes);
+  if (general.length > 0) return refused(general);
+  const entries = entriesAfter(directory, changes);
+  const values = new Map(entries.map(({ name, value }) => [name, value]));
+  const worker = judgeWorker(changes, entries, node);
+  const problems = [
+    ...directory.contents.problems,
+    ...(await accessProblems(directory.configFile)),
+    ...Object.entries(changes).flatMap(([name, value]) => parameterProblem(name, value, values, node) ?? []),
+    ...useProblems(changes, values, use),
+    ...worker.problems,
+  ];
+  if (problems.length > 0) return refused(problems);
+  const changed = Object.keys(changes).filter((name) => !name.startsWith(keeperPrefix));
+  if (changed.length === 0) return worker;
+  const postgres = await postgresOf(node);
+  const atStart = await tryStart({
+    postgres,
+    major: use.major,
+    dataDirectory: directory.path,
+    values,
+    changed,
+  });
+  return atStart.length > 0 ? refused(atStart) : worker;
+}
+
+/** postmaster.opts begins with the program of the running server. */
+async function postgresOf({ settings, directory }: TrialNode): Promise<string> {
+  if (settings.binDirectory !== null) return join(settings.binDirectory, 'postgres');
+  const [program = ''] = (await readFile(join(directory.path, 'postmaster.opts'), 'utf8')).split(' "');
+  return program.trim();
+}
+
+/** The server's configuration as it would be after the change. */
+function entriesAfter({ path, configFile, contents }: DataDirectory, changes: Changes): readonly FileEntry[] {
+  const replaced = [setFileOf(configFile), join(path, 'postgresql.auto.conf')];
+  return [
+    ...contents.entries.filter(
+      (entry) => !(Object.hasOwn(changes, entry.name) && replaced.includes(entry.path)),
+    ),
+    ...Object.entries(changes).flatMap(([name, value]) =>
+      value === null ? [] : [{ name, value, path: '', line: 0 }],
+    ),
+  ];
+}
+
+async function accessProblems(configFile: string): Promise<readonly string[]> {
+  for (const path of [dirname(configFile), configFile]) {
+    const mayWrite = await access(path, constants.W_OK).then(
+      () => true,
+      () => false,
+    );
+    if (!mayWrite)
+      return [
+        `the worker may not write to ${path}; give that right to the server's user, and under systemd add the folder to ReadWritePaths of the worker's unit`,
+      ];
+  }
+  return [];
+}
+
+function parameterProblem(
+  name: string,
+  value: string | null,
+  values: ReadonlyMap<string, string>,
+  { parameters }: TrialNode,
+): string | null {
+  if (name.startsWith(keeperPrefix) || value === null) return null;
+  if (name === standbyNames) {
+    const parsed = parseStandbyNames(value);
+    if (parsed.kind === 'problem') return `${name}: ${parsed.message}`;
+  }
+  const parameter = parameters.get(name);
+  if (parameter?.context === 'internal') return `${name} is read-only`;
+  if (parameter?.source === 'command line')
+    return `the server's command line sets ${name}, and overrides every file; start the server without it`;
+  if (parameter !== undefined) return null;
+  const [, module] = /^(\w+)\./.exec(name) ?? [];
+  if (module === undefined) return `PostgreSQL has no setting ${name}`;
+  // pg_settings lacks the settings of a library that is not loaded yet.
+  const libraries = `${values.get('shared_preload_libraries')},${values.get('session_preload_libraries')}`;
+  const isLoaded = [...parameters.keys()].some((one) => one.startsWith(`${module}.`));
+  if (isLoaded) return `the module ${module} has no setting ${name}`;
+  return libraries.includes(module)
+    ? null
+    : `there is no setting ${name}; if it belongs to a module, add that to shared_preload_libraries in the same command`;
+}
+
+/** Values with which PostgreSQL would fail only later in its start, or would lock the cluster out. */
+export function useProblems(
+  changes: Changes,
+  values: ReadonlyMap<string, string>,
+  use: ServerUse,
+): readonly string[] {
+  const numberOf = (name: string, initial: number) => parseInteger(values.get(name) ?? '') ?? initial;
+  const reserved = numberOf('superuser_reserved_connections', 3) + numberOf('reserved_connections', 0);
+  const connections = ['max_connections', 'superuser_reserved_connections', 'reserved_connections'];
+  const minimums: readonly (readonly [
+    names: readonly string[],
+    initial: number,
+    least: number,
+    why: string,
+  ])[] = [
+    [
+      connections,
+      100,
+      reserved + use.workerSessions + 1,
+      `${reserved} connections are reserved, and pgkeeper uses ${use.workerSessions}`,
+    ],
+    [['max_wal_senders'], 10, use.nodes + 1, 'each standby needs one, and a fresh copy needs two'],
+    [['max_replication_slots'], 10, use.slots, 'the server has that many slots'],
+    [
+      ['max_prepared_transactions'],
+      0,
+      use.preparedTransactions,
+      'the server has that many prepared transactions',
+    ],
+  ];
+  const problems = minimums.flatMap(([names, initial, least, why]) => {
+    const [name = ''] = names;
+    const isChanged = names.some((one) => Object.hasOwn(changes, one));
+    return isChanged && numberOf(name, initial) < least ? [`${name} must be at least ${least}: ${why}`] : [];
+  });
+  const isLogical = values.get('wal_level')?.toLowerCase() === 'logical';
+  if (Object.hasOwn(changes, 'wal_level') && !isLogical && use.logicalSlots > 0)
+    problems.push('wal_level must stay logical: the server has a logical replication slot; drop that first');
+  return problems;
+}
+
+/** Judges the pg_keeper settings as the worker will after the reload. */
+function judgeWorker(
+  changes: Changes,
+  entries: readonly FileEntry[],
+  { settings, sources }: TrialNode,
+): Verdict {
+  const outer = [...entriesOfEnvironment(sources.env), ...sources.flags];
+  const overridden = outer
+    .filter(({ name }) => Object.hasOwn(changes, `${keeperPrefix}${name}`))
+    .map(
+      ({ name, source }) =>
+        `the worker takes ${keeperPrefix}${name} from ${describeSource(source)}; restart it without that`,
+    );
+  const config = sources.configFile === null ? [] : readConfigurationFile(sources.configFile).entries;
+  const merged = mergeEntries([
+    [{ name: 'node_name', text: settings.nodeName, source: { kind: 'session' } }],
+    entriesOfFile(config, 'file').entries,
+    entriesOfFile(entries, 'server').entries,
+    outer,
+  ]);
+  const judged = judge(merged, settings);
+  // A new value has no file yet.
+  const problems = [...overridden, ...judged.problems.map((text) => text.replace(' ( line 0)', ''))];
+  if (judged.settings === null || problems.length > 0) return refused(problems);
+  const { keepaliveTimeMs, keepaliveCount, leaseTtlMs } = judged.settings;
+  return { problems, timing: { keepaliveTimeMs, keepaliveCount, leaseTtlMs } };
+}

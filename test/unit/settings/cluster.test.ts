@@ -1,0 +1,138 @@
+/** The parts of `pgkeeper set` on a node: which names and values it takes, and how it edits the files. */
+import assert from 'node:assert/strict';
+import {
+  appendFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { lastValue, readConfigurationFile } from '../../../src/process/configuration-file.js';
+import { canonicalName, changeProblems } from '../../../src/settings/cluster/names.js';
+import { keepAsPlainSettings } from '../../../src/settings/cluster/plain-settings.js';
+import { parseReport } from '../../../src/settings/cluster/report.js';
+import {
+  formatSetFile,
+  includeSetFile,
+  parseSetFile,
+  removeOverrides,
+  setFileOf,
+  unappliedRows,
+  writeLike,
+} from '../../../src/settings/cluster/set-file.js';
+import { useProblems } from '../../../src/settings/cluster/trial.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-set-'));
+after(() => rmSync(folder, { recursive: true }));
+
+const [earlier, later] = ['2026-01-01T00:00:00.000001Z', '2026-01-01T00:00:00.000002Z'];
+
+test('names and values that no cluster can take are refused with the reason', () => {
+  for (const [name, value, reason] of [
+    ['port', '5433', /belongs to one node/],
+    ['pg_keeper.node_name', 'a', /belongs to one node/],
+    ['primary_conninfo', '', /managed by pgkeeper/],
+    ['include', 'other.conf', /not the name of a setting/],
+    ["a = 'b'\nc", '1', /not the name of a setting/],
+    ['pg_keeper.qorum', 'strict', /no setting.*pg_keeper\.quorum/],
+    ['pgkeeper.quorum', 'strict', /write pg_keeper\.quorum/],
+    ['wal_level', 'Minimal', /no replication/],
+    ['shared_preload_libraries', 'a,,b', /list of libraries/],
+    ['hot_standby', 'false', /must stay on/],
+    ['archive_command', 'a\nb', /one line/],
+    ['pg_keeper.pgbouncer', 'host=a password=secret', /has a password/],
+  ] as const)
+    assert.match(changeProblems({ [name]: value }).join(), reason);
+  assert.deepEqual(
+    changeProblems({ shared_preload_libraries: 'a, "b c"', wal_level: null, 'pg_keeper.quorum': 'strict' }),
+    [],
+  );
+  assert.equal(canonicalName('PG_Keeper.Keepalives_Time'), 'pg_keeper.keepalive_time');
+});
+
+test('a limit below what the server has in use is refused, but only if the change touches it', () => {
+  const use = { major: 15, nodes: 3, slots: 2, logicalSlots: 1, preparedTransactions: 1, workerSessions: 6 };
+  const problemsOf = (name: string, value: string) =>
+    useProblems({ [name]: value }, new Map([[name, value]]), use).join();
+  assert.match(problemsOf('max_connections', '9'), /at least 10/);
+  assert.match(problemsOf('superuser_reserved_connections', '99'), /max_connections must be at least 106/);
+  assert.match(problemsOf('max_replication_slots', '1'), /at least 2/);
+  assert.match(problemsOf('max_wal_senders', '0'), /at least 4/);
+  assert.match(problemsOf('max_prepared_transactions', '0'), /at least 1/);
+  assert.match(problemsOf('wal_level', 'replica'), /logical replication slot/);
+  assert.equal(problemsOf('max_connections', '10'), '');
+});
+
+test('the file keeps any value, each reset and each time', () => {
+  const lines = [
+    { name: 'archive_command', value: "cp '%p' \\ # é", setAt: earlier },
+    { name: 'search_path', value: '', setAt: earlier },
+    { name: 'work_mem', value: null, setAt: later },
+  ];
+  assert.deepEqual(parseSetFile(formatSetFile(lines)), lines);
+});
+
+test('a standby does not go back to an older value before it has replayed the time of its own', () => {
+  const old = { name: 'work_mem', value: '1MB', setAt: earlier };
+  const recent = { name: 'work_mem', value: '2MB', setAt: later };
+  assert.deepEqual(unappliedRows([recent], [old], ''), [recent]);
+  assert.deepEqual(unappliedRows([recent], [recent], null), []);
+  assert.deepEqual(unappliedRows([old], [recent], earlier), []);
+  // The newer change was lost in a failover.
+  assert.deepEqual(unappliedRows([old], [recent], later), [old]);
+  assert.deepEqual(unappliedRows([old], [recent], null), [old]);
+});
+
+test('the include line is added once, and again when a change must win over later lines', async () => {
+  const config = join(folder, 'postgresql.conf');
+  const inForce = () => lastValue(readConfigurationFile(config).entries, 'work_mem');
+  writeFileSync(config, 'work_mem = 1MB', { mode: 0o640 });
+  await writeLike(
+    config,
+    setFileOf(config),
+    formatSetFile([{ name: 'work_mem', value: '2MB', setAt: later }]),
+  );
+  assert.equal(statSync(setFileOf(config)).mode, statSync(config).mode);
+  assert.deepEqual([await includeSetFile(config, true), await includeSetFile(config, true)], [true, false]);
+  assert.equal(inForce(), '2MB');
+  appendFileSync(config, 'work_mem = 3MB\n');
+  assert.deepEqual([await includeSetFile(config, false), inForce()], [false, '3MB']);
+  assert.deepEqual([await includeSetFile(config, true), inForce()], [true, '2MB']);
+});
+
+test('a node that leaves pgkeeper keeps the values as plain lines', async () => {
+  const path = mkdtempSync(join(folder, 'leaves-'));
+  const configFile = join(path, 'postgresql.conf');
+  writeFileSync(configFile, 'work_mem = 1MB\n');
+  writeFileSync(
+    setFileOf(configFile),
+    formatSetFile([
+      { name: 'work_mem', value: '2MB', setAt: later },
+      { name: 'jit', value: null, setAt: later },
+    ]),
+  );
+  await includeSetFile(configFile, true);
+  for (let run = 0; run < 2; run++) await keepAsPlainSettings({ path, configFile });
+  assert.equal(readFileSync(configFile, 'utf8'), "work_mem = 1MB\n\nwork_mem = '2MB'\n");
+  assert.equal(existsSync(setFileOf(configFile)), false);
+});
+
+test('an override is blanked in place, and every other byte of postgresql.auto.conf stays', async () => {
+  const auto = join(folder, 'postgresql.auto.conf');
+  const [head, line, tail] = ["primary_conninfo = 'user=é'\n", "Work_Mem = '1MB'", "\nport = '1'\n"];
+  writeFileSync(auto, head + line + tail);
+  const { ino } = statSync(auto);
+  assert.deepEqual(await removeOverrides(auto, ['work_mem', 'jit']), ['work_mem']);
+  assert.equal(readFileSync(auto, 'utf8'), head + '#'.padEnd(line.length) + tail);
+  assert.equal(statSync(auto).ino, ino);
+});
+
+test('a report that came with a copy of another node does not count', () => {
+  assert.equal(parseReport('{"node":"n1"}', 'n1')?.node, 'n1');
+  for (const text of ['{"node":"n2"}', '{', 'null', null]) assert.equal(parseReport(text, 'n1'), null);
+});
