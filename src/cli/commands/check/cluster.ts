@@ -5,6 +5,7 @@ import { about, type Finding } from '../../cluster/finding.js';
 import { replayObstacles } from '../../cluster/obstacles.js';
 import { failureText } from '../../connection/failure-text.js';
 import { findingsOfAgreement } from './agreement.js';
+import { driftFindings } from './drift.js';
 import type { Reach, ServerFacts } from './facts.js';
 import { limitFindings, pausedByLimit } from './limits.js';
 import { findingsOfQuorum } from './quorum.js';
@@ -25,6 +26,7 @@ export function findingsOfCluster(
     ...streamingFindings(cluster, facts),
     ...nameFindings(cluster),
     ...findingsOfAgreement(cluster, facts),
+    ...driftFindings(facts),
     ...clockFindings(cluster),
     ...reachFindings(cluster, reach),
     ...slotFindings(cluster, facts),

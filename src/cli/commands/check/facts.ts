@@ -10,6 +10,7 @@ import { pollThrough } from '../../../postgres/probe.js';
 import { type InstalledSchema, installedSchema, judgeSchema } from '../../../postgres/schema-version.js';
 import { messageOf } from '../../../text/error-text.js';
 import { programVersion } from '../../terminal/version.js';
+import { type ValueInForce, valuesInForceSql } from './drift.js';
 import { missingRightsSql } from './missing-rights.js';
 
 export interface ServerSetting {
@@ -51,6 +52,8 @@ export interface ServerFacts {
   readonly inRecovery: boolean;
   readonly database: string;
   readonly settings: Readonly<Record<string, ServerSetting>>;
+  /** Every setting that the role can see. */
+  readonly valuesInForce?: Readonly<Record<string, ValueInForce>>;
   readonly role: string;
   readonly superuser: boolean;
   readonly replication: boolean;
@@ -222,6 +225,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     inRecovery: row.in_recovery,
     database: row.database,
     settings,
+    valuesInForce: (await ask(valuesInForceSql))[0]?.['all'] as Readonly<Record<string, ValueInForce>>,
     role: row.role,
     superuser: row.superuser,
     replication: row.replication,

@@ -1,0 +1,92 @@
+/** Finds PostgreSQL settings that differ between nodes, and so would change with a failover. Pure. */
+import { standbyLimits } from '../../../process/standby-limits.js';
+import { differsByNature } from '../../../settings/cluster/names.js';
+import { about, type Finding } from '../../cluster/finding.js';
+import { shellWord } from '../../terminal/command-advice.js';
+
+export interface ValueInForce {
+  /** In the setting's base unit. */
+  readonly value: string;
+  readonly unit: string | null;
+  /** False for a default, which may depend on the host or on other settings. */
+  readonly isConfigured: boolean;
+}
+
+interface Server {
+  readonly name: string;
+  readonly inRecovery: boolean;
+  readonly valuesInForce?: Readonly<Record<string, ValueInForce>>;
+}
+
+/**
+ * reset_val is the value without the session's own SET. The source of such a setting is hidden, so it counts
+ * as configured. pg_settings shows archive_command as "(disabled)" without archive_mode; reset_val does not.
+ */
+export const valuesInForceSql = `select json_object_agg(lower(name collate "C"), json_build_object(
+    'value', coalesce(reset_val, ''), 'unit', unit,
+    'isConfigured', source in ('configuration file', 'command line', 'session'))) as all
+  from pg_settings where context <> 'internal'`;
+
+/** limits.ts reports these, with the order in which to change them. */
+const reportedElsewhere: readonly string[] = standbyLimits;
+
+const ladders: readonly (readonly (readonly [unit: string, factor: number])[])[] = [
+  [
+    ['B', 1],
+    ['kB', 2 ** 10],
+    ['MB', 2 ** 20],
+    ['GB', 2 ** 30],
+    ['TB', 2 ** 40],
+  ],
+  [
+    ['ms', 1],
+    ['s', 1000],
+    ['min', 60_000],
+    ['h', 3_600_000],
+    ['d', 86_400_000],
+  ],
+];
+
+/** The value as SHOW prints it: in the largest unit that divides it. */
+function shown({ value, unit }: ValueInForce): string {
+  const [, times = '', base] = /^(\d*)(.+)$/.exec(unit ?? '') ?? [];
+  const ladder = ladders.find((steps) => steps.some(([name]) => name === base));
+  if (ladder === undefined || !(Number(value) > 0)) return value;
+  const amount = Number(value) * Number(times || 1) * (ladder.find(([name]) => name === base)?.[1] ?? 1);
+  const [name, factor] = ladder.findLast(([, size]) => amount % size === 0) ?? [];
+  return factor === undefined ? `${value}${unit}` : `${amount / factor}${name}`;
+}
+
+export function driftFindings(servers: readonly Server[]): readonly Finding[] {
+  // The master comes first, so that the fix proposes its value.
+  const ordered = [...servers].sort((a, b) => Number(a.inRecovery) - Number(b.inRecovery));
+  const names = Object.keys(ordered[0]?.valuesInForce ?? {}).sort();
+  if (ordered.length < 2 || names.length === 0) return [];
+  const found = names
+    .filter((name) => !differsByNature(name) && !reportedElsewhere.includes(name))
+    .flatMap((name) => driftOf(name, ordered) ?? []);
+  return found.length > 0
+    ? found
+    : [about('ok', null, 'settings', "PostgreSQL's settings are the same on every node")];
+}
+
+function driftOf(name: string, servers: readonly Server[]): Finding | null {
+  const nodesByValue = new Map<string, string[]>();
+  let isConfigured = false;
+  for (const server of servers) {
+    const found = server.valuesInForce?.[name];
+    if (found === undefined) continue;
+    isConfigured ||= found.isConfigured;
+    nodesByValue.set(shown(found), [...(nodesByValue.get(shown(found)) ?? []), server.name]);
+  }
+  if (nodesByValue.size < 2 || !isConfigured) return null;
+  const list = [...nodesByValue].map(([value, nodes]) => `'${value}' on ${nodes.join(', ')}`).join('; ');
+  const [first = ''] = nodesByValue.keys();
+  return about(
+    'warning',
+    null,
+    name,
+    `${name} differs between the nodes, so a failover can change it: ${list}`,
+    `unless that is intended, give every node the value of ${servers[0]?.name}:\npgkeeper set ${shellWord(`${name}=${first}`)}`,
+  );
+}

@@ -1,0 +1,125 @@
+/** The pure parts of `pgkeeper set`, and the comparison of settings in `pgkeeper check`. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { driftFindings } from '../../../src/cli/commands/check/drift.js';
+import { changesOf } from '../../../src/cli/commands/set/arguments.js';
+import { outcomesOf } from '../../../src/cli/commands/set/outcome.js';
+import { failoverMsOf, leaseName, timingSteps } from '../../../src/cli/commands/set/timing-plan.js';
+import type { SetReport, Timing } from '../../../src/settings/cluster/report.js';
+
+test('arguments become changes, with or without the quotes of postgresql.conf', () => {
+  assert.deepEqual(changesOf(['Work_Mem=8MB', "archive_command='a=''b'''", 'search_path='], ['jit']), {
+    work_mem: '8MB',
+    archive_command: "a='b'",
+    search_path: '',
+    jit: null,
+  });
+  assert.throws(() => changesOf(['work_mem'], []), /not of the form NAME=VALUE/);
+  assert.throws(() => changesOf(['jit=on'], ['JIT']), /given twice/);
+  assert.throws(() => changesOf(['port=1', 'wal_level=minimal'], []), /2 problems/);
+});
+
+const timing = (keepaliveTimeMs: number, leaseTtlMs: number): Timing => ({
+  keepaliveTimeMs,
+  keepaliveCount: 3,
+  leaseTtlMs,
+});
+
+test('in each step of a change of T, every lease is shorter than every T, whichever node is ahead', () => {
+  const timings = [timing(1000, 2000), timing(5000, 10_000), timing(5000, 500), timing(60_000, 179_000)];
+  for (const before of timings)
+    for (const after of timings) {
+      let last = before;
+      for (const step of timingSteps(
+        { 'pg_keeper.keepalive_time': 'new' },
+        [{ name: 'n1', before, after }],
+        null,
+      )) {
+        const next = step.expected.get('n1') as Timing;
+        assert.ok(
+          Math.max(last.leaseTtlMs, next.leaseTtlMs) < Math.min(failoverMsOf(last), failoverMsOf(next)),
+        );
+        last = next;
+      }
+      assert.deepEqual(last, after);
+    }
+});
+
+test('the last step leaves lease_ttl derived, given or as it was', () => {
+  const lastOf = (changes: Record<string, string>, leaseMs: number, row: string | null) =>
+    timingSteps(changes, [{ name: 'n1', before: timing(5000, 900), after: timing(1000, leaseMs) }], row).at(
+      -1,
+    )?.changes;
+  assert.deepEqual(lastOf({}, 2000, null), { [leaseName]: null });
+  assert.deepEqual(lastOf({ [leaseName]: '1s' }, 1000, '900ms'), { [leaseName]: '1s' });
+  assert.deepEqual(lastOf({}, 900, '0.9s'), { [leaseName]: '0.9s' });
+  assert.deepEqual(lastOf({}, 900, null), { [leaseName]: '900ms' });
+});
+
+test('each node is shown as applied, overridden, refused, waiting or away', () => {
+  const node = (report: Partial<SetReport>, away: string | null = null) => ({
+    name: 'n',
+    away,
+    poll: null,
+    report: { node: 'n', trial: null, applied: { jit: 'old' }, overridden: {}, problems: [], ...report },
+  });
+  const applied = { jit: 'new' };
+  const [outcome] = outcomesOf(
+    [{ name: 'jit', value: 'off', setAt: 'new', setBy: 'postgres' }],
+    [
+      node({ applied }),
+      node({ applied, overridden: { jit: 'a line' } }),
+      node({ problems: ['no'] }),
+      node({}),
+      node({}, 'is down'),
+    ],
+  );
+  assert.deepEqual(
+    outcome?.nodes.map(({ state }) => state),
+    ['applied', 'overridden', 'refused', 'waiting', 'away'],
+  );
+});
+
+const server = (name: string, values: Record<string, string>, isConfigured = true) => ({
+  name,
+  inRecovery: name !== 'n1',
+  valuesInForce: Object.fromEntries(
+    Object.entries(values).map(([key, value]) => [
+      key,
+      { value, unit: key === 'shared_buffers' ? '8kB' : null, isConfigured },
+    ]),
+  ),
+});
+
+test("check names a setting that differs, and proposes the master's value", () => {
+  const found = driftFindings([
+    server('n2', { shared_buffers: '16384' }),
+    server('n1', { shared_buffers: '131072' }),
+  ]);
+  assert.deepEqual(
+    found.map(({ level, topic }) => [level, topic]),
+    [['warning', 'shared_buffers']],
+  );
+  assert.match(found[0]?.text ?? '', /'1GB' on n1; '128MB' on n2$/);
+  assert.match(found[0]?.mend ?? '', /\npgkeeper set '?shared_buffers=1GB'?$/);
+});
+
+test('check ignores what differs by nature, what pgkeeper manages, and defaults', () => {
+  const names = [
+    'port',
+    'data_directory',
+    'ssl_key_file',
+    'primary_conninfo',
+    'synchronous_standby_names',
+    'transaction_read_only',
+  ];
+  const all = (value: string) => Object.fromEntries(names.map((name) => [name, value]));
+  for (const servers of [
+    [server('n1', all('a')), server('n2', all('b'))],
+    [server('n1', { max_stack_depth: '100' }, false), server('n2', { max_stack_depth: '2048' }, false)],
+  ])
+    assert.deepEqual(
+      driftFindings(servers).map(({ level }) => level),
+      ['ok'],
+    );
+});
