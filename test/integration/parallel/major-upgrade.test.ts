@@ -14,6 +14,7 @@ import {
   FailoverCluster,
   failoverTimeMs,
   installation,
+  leaseTtlMs,
   untilAllVote,
 } from '../../support/failover-cluster.js';
 import { assertNoneLost } from '../../support/safety.js';
@@ -38,7 +39,15 @@ async function succeeds(...args: string[]): Promise<string> {
 async function stopCluster(old: FailoverCluster): Promise<void> {
   await old.writer.stop();
   await succeeds('pause', '-d', old.node('n2').server.conninfo());
-  for (const { worker } of old.cluster.nodes) await worker.stop();
+  await delay(leaseTtlMs);
+  for (const name of ['n1', 'n3', 'n2']) await old.node(name).worker.stop();
+  assert.deepEqual(
+    old
+      .node('n2')
+      .worker.decisions()
+      .filter(({ reason }) => reason === 'master-left'),
+    [],
+  );
   // An operator needs longer than T between two steps.
   await delay(failoverTimeMs + 1000);
   assert.equal((await old.cluster.master())?.name, 'n2');
@@ -118,8 +127,7 @@ test('a cluster that is upgraded with pg_upgrade keeps its rows and events, and 
       await server.changeSettings({ synchronous_standby_names: syncNames });
     await fresh.untilSettled('n2');
     await untilAllVote(fresh, 'n2');
-    await succeeds('status', '-d', master.server.conninfo(keeperRole));
-    await succeeds('check', '-d', master.server.conninfo(keeperRole));
+    const check = await pgkeeper(['check', '-d', master.server.conninfo(keeperRole)]);
 
     master.server.kill();
     const next = await until('a standby takes over', async () => {
@@ -132,8 +140,9 @@ test('a cluster that is upgraded with pg_upgrade keeps its rows and events, and 
       await succeeds('history', '-d', next.server.conninfo()),
       /n1 +n2 +switchover.*n2 +n[13] +crash/s,
     );
+    assert.equal(check.code, 0, check.out + check.err);
   } catch (error) {
-    console.error(fresh.logs());
+    console.error(old.cluster.logs(), fresh.logs());
     throw error;
   }
 });
