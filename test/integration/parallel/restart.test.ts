@@ -189,7 +189,10 @@ if (everything)
     await n2.worker.stop();
     n2.worker.program = program;
     n2.worker.start();
-    await two.cluster.untilSettled('n1');
+    await until(
+      'the new worker is ready',
+      async () => (await run(n2, 'restart', 'n2', '--dry-run')).code === 0,
+    );
     const outcome = await run(n2, 'restart', 'n2');
     assert.equal(outcome.code, 0, outcome.err);
     assert.notDeepEqual(await valuesOn([n2], startTime), started);

@@ -102,6 +102,9 @@ test('a step does not begin under another master, or on a node without a worker'
 test('a step ends when the node votes again; a node that was down before is not awaited', () => {
   const voteless = clusterOf({ n2: { poll: { voteHolder: null } } });
   assert.match(recoveryProblem(clusterOf(), voteless, 'n1') ?? '', /n2 does not vote yet/);
+  const justStarted = clusterOf({ n2: { observation: { birthAgeMs: 300 } } });
+  assert.match(recoveryProblem(clusterOf(), justStarted, 'n1') ?? '', /n2 does not vote yet/);
+  assert.match(majorityProblem(justStarted, 'n3') ?? '', /lacks the vote of n2/);
   const withoutN3 = clusterOf({ n3: { failure: gone } });
   assert.equal(recoveryProblem(clusterOf(), withoutN3, 'n1'), 'n3 does not answer');
   assert.equal(recoveryProblem(withoutN3, withoutN3, 'n1'), null);

@@ -8,6 +8,7 @@ import {
   type ClusterPoll,
   heldByMaster,
   holdsCommits,
+  settingsOfNode,
   syncOf,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
@@ -16,6 +17,23 @@ import type { Step } from './order.js';
 
 export function observationOf({ nodes }: ClusterPoll, name: string | null): Observation | null {
   return answered(nodes.find(({ voter }) => voter.name === name))?.observation ?? null;
+}
+
+/** The longest lease_ttl among the nodes that answer. */
+export function leaseTtlOf({ nodes }: ClusterPoll): number {
+  const times = nodes.map(({ voter, poll }) =>
+    poll.kind === 'answered' && voter.kind === 'node'
+      ? (settingsOfNode(poll, voter.name).settings?.leaseTtlMs ?? 0)
+      : 0,
+  );
+  return Math.max(0, ...times);
+}
+
+/** A vote lock can show on a server that has just started, but it counts only after lease_ttl. */
+function countedVotes(cluster: ClusterPoll): ReadonlySet<string> {
+  const leastMs = leaseTtlOf(cluster);
+  const isOldEnough = (name: string) => (observationOf(cluster, name)?.birthAgeMs ?? 0) >= leastMs;
+  return new Set([...heldByMaster(cluster)].filter(isOldEnough));
 }
 
 /** What keeps `master` from being a working master, or null. */
@@ -52,7 +70,7 @@ export function majorityProblem(cluster: ClusterPoll, node: string): string | nu
   const { registry } = cluster;
   // The restart of the only node is an outage anyway.
   if (isOnlyNode(cluster, node)) return null;
-  const held = heldByMaster(cluster);
+  const held = countedVotes(cluster);
   const others = registry.voters.map(({ name }) => name).filter((name) => name !== node);
   const missing = others.filter((name) => !held.has(name));
   const left = others.length - missing.length;
@@ -76,7 +94,7 @@ export function stepProblem(cluster: ClusterPoll, master: string, step: Step): s
 export function recoveryProblem(before: ClusterPoll, now: ClusterPoll, master: string): string | null {
   const problem = masterProblem(now, master);
   if (problem !== null) return problem;
-  const held = heldByMaster(now);
+  const held = countedVotes(now);
   for (const { name, kind } of before.registry.nodes) {
     if (isInMaintenance(now.registry, name)) continue;
     const worked = name === before.registry.master || standbyProblem(before, name) === null;

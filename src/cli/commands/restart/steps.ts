@@ -5,7 +5,7 @@ import { pauseOf } from '../../../core/model/plan.js';
 import { queryWithDeadline } from '../../../postgres/connect.js';
 import { sendRequest } from '../../../postgres/restart-request.js';
 import { formatDuration } from '../../../text/duration.js';
-import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
@@ -13,7 +13,7 @@ import { rehearsalOf } from '../switchover/rehearsal.js';
 import { saidOnce, untilFinished } from '../switchover/switchover.js';
 import { type Nodes, newToken } from './nodes.js';
 import type { Step } from './order.js';
-import { isOnlyNode, observationOf, recoveryProblem, stepProblem } from './readiness.js';
+import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem, stepProblem } from './readiness.js';
 
 const pollMs = 300;
 /** A wait is explained once it has had the same cause for this long. */
@@ -63,9 +63,7 @@ export class StepRun {
     say('  pausing the cluster; if this command ends early, run: pgkeeper resume');
     await this.#askMaster('select pgkeeper.pause()');
     // The worker relies on a pause only after it has polled its server again, which it does within lease_ttl.
-    const poll = answered(cluster.nodes.find(({ voter }) => voter.name === this.#master));
-    const settings = poll === null ? null : settingsOfNode(poll, this.#master).settings;
-    await delay(Math.min(settings?.leaseTtlMs ?? 0, this.#leftMs));
+    await delay(Math.min(leaseTtlOf(cluster), this.#leftMs));
   }
 
   async #resume(): Promise<void> {
