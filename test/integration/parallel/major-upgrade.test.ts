@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { installationIn, type PostgresInstallation } from '../../../src/process/find-postgres.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { keeperRole, TestCluster, type TestNode } from '../../../src/testbed/cluster.js';
+import { grantsFor } from '../../../src/testbed/grants.js';
 import { until } from '../../../src/testbed/until.js';
 import { auditWrites } from '../../../src/testbed/writer.js';
 import { pgkeeper, program } from '../../support/command-line.js';
@@ -113,6 +114,7 @@ test('a cluster that is upgraded with pg_upgrade keeps its rows and events, and 
     await upgrade(old.node('n2'), master);
 
     await master.server.start();
+    await master.server.query(grantsFor(keeperRole, { withoutPassword: true }));
     await master.server.query('delete from pgkeeper.node_info');
     await master.server.query('select pgkeeper.add_node($1, $2)', ['n2', master.server.conninfo(keeperRole)]);
     assert.deepEqual(
