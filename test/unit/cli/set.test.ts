@@ -104,6 +104,15 @@ test("check names a setting that differs, and proposes the master's value", () =
   assert.match(found[0]?.mend ?? '', /\npgkeeper set '?shared_buffers=1GB'?$/);
 });
 
+test('check proposes the restart if a new value waits for one', () => {
+  const waiting = { value: '16384', unit: '8kB', isConfigured: true, pendingRestart: true };
+  const [found] = driftFindings([
+    { name: 'n1', inRecovery: false, valuesInForce: { shared_buffers: waiting } },
+    server('n2', { shared_buffers: '131072' }),
+  ]);
+  assert.match(found?.mend ?? '', /restart of n1:\npgkeeper restart --pending$/);
+});
+
 test('check ignores what differs by nature, what pgkeeper manages, and defaults', () => {
   const names = [
     'port',

@@ -10,6 +10,7 @@ export interface ValueInForce {
   readonly unit: string | null;
   /** False for a default, which may depend on the host or on other settings. */
   readonly isConfigured: boolean;
+  readonly pendingRestart?: boolean;
 }
 
 interface Server {
@@ -23,7 +24,7 @@ interface Server {
  * as configured. pg_settings shows archive_command as "(disabled)" without archive_mode; reset_val does not.
  */
 export const valuesInForceSql = `select json_object_agg(lower(name collate "C"), json_build_object(
-    'value', coalesce(reset_val, ''), 'unit', unit,
+    'value', coalesce(reset_val, ''), 'unit', unit, 'pendingRestart', pending_restart,
     'isConfigured', source in ('configuration file', 'command line', 'session'))) as all
   from pg_settings where context <> 'internal'`;
 
@@ -82,11 +83,14 @@ function driftOf(name: string, servers: readonly Server[]): Finding | null {
   if (nodesByValue.size < 2 || !isConfigured) return null;
   const list = [...nodesByValue].map(([value, nodes]) => `'${value}' on ${nodes.join(', ')}`).join('; ');
   const [first = ''] = nodesByValue.keys();
+  const pending = servers.filter((server) => server.valuesInForce?.[name]?.pendingRestart === true);
   return about(
     'warning',
     null,
     name,
     `${name} differs between the nodes, so a failover can change it: ${list}`,
-    `unless that is intended, give every node the value of ${servers[0]?.name}:\npgkeeper set ${shellWord(`${name}=${first}`)}`,
+    pending.length > 0
+      ? `a new value waits for a restart of ${pending.map((server) => server.name).join(', ')}:\npgkeeper restart --pending`
+      : `unless that is intended, give every node the value of ${servers[0]?.name}:\npgkeeper set ${shellWord(`${name}=${first}`)}`,
   );
 }
