@@ -54,6 +54,7 @@ const rareFiles = [
   'archive',
   'archive-gap',
   'boot',
+  'from-patroni',
   'lags-and-history',
   'long-history',
   'major-upgrade',
