@@ -9,6 +9,7 @@ import { addSettingsOptions, loadRequestOf } from './connection/settings-options
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addSet } from './set-command.js';
+import { addSetup } from './setup-commands.js';
 import { addClone, addRejoin } from './standby-commands.js';
 import type { Finish } from './terminal/exit-codes.js';
 import { programVersion } from './terminal/version.js';
@@ -48,6 +49,7 @@ function addCommands(program: Command, finish: Finish): void {
   addUri(program, finish);
 
   program.commandsGroup('Installation and services:');
+  addSetup(program, finish);
   addMigrate(program, finish);
   addWorker(program, finish);
   addGuard(program, finish);

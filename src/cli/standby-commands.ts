@@ -4,7 +4,7 @@ import { addConnectionOptions } from './connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
 import { CommandFailure, exitCodes, type Finish } from './terminal/exit-codes.js';
 
-const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
+export const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
 
 /** Refuses --slot together with --no-slot. commander treats them as one option and would keep the last. */
 function slotOrNone(value: string | false, before: string | false | undefined): string | false {

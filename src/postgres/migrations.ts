@@ -18,6 +18,8 @@ export type MigrationOutcome =
 export interface MigrationOptions {
   /** How to connect to the master. The caller sets any timeouts in it. */
   readonly connection: pg.ClientConfig;
+  /** Wraps the connection attempt, so that the caller can make it as another user of the system. */
+  readonly connecting?: (connect: () => Promise<unknown>) => Promise<unknown>;
   /** How long to wait for a concurrent run. Default 30000. */
   readonly lockTimeoutMs?: number;
   /** How long one statement may take. Default 60000. */
@@ -110,7 +112,7 @@ async function onMaster(
   client.on('error', () => undefined);
   const major = watchVersion(client);
   try {
-    await client.connect();
+    await (options.connecting?.(() => client.connect()) ?? client.connect());
     await client.query(sessionSettingsSql(major()));
     // Ignore the role's search_path, bound every statement, and do not wait for standbys, which may be down.
     await client.query(`set search_path = public; set synchronous_commit = local; set check_function_bodies = off;

@@ -4,9 +4,10 @@
  * systems have no lock.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, realpathSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
+import { connect, createServer, type Server } from 'node:net';
 import { basename, dirname, join } from 'node:path';
+import { textOf } from './text-of.js';
 
 /** The real path, also for a directory that does not exist yet. */
 function placeOf(dataDirectory: string): string {
@@ -32,6 +33,8 @@ export function workerRuns(dataDirectory: string): Promise<boolean> {
   });
 }
 
+const held = new Map<string, Server>();
+
 /** False if another worker on this host has the directory. */
 export function claimDataDirectory(dataDirectory: string): Promise<boolean> {
   if (process.platform !== 'linux') return Promise.resolve(true);
@@ -40,7 +43,40 @@ export function claimDataDirectory(dataDirectory: string): Promise<boolean> {
     mark.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'EADDRINUSE'));
     mark.listen(markOf(dataDirectory), () => {
       mark.unref();
+      held.set(dataDirectory, mark);
       resolve(true);
     });
   });
+}
+
+/** Lets a worker start on a directory that this process has claimed. */
+export function releaseDataDirectory(dataDirectory: string): void {
+  held.get(dataDirectory)?.close();
+  held.delete(dataDirectory);
+}
+
+/** The process that holds the lock. Null if there is none, or if it belongs to another user. */
+export function workerPid(dataDirectory: string): number | null {
+  const name = markOf(dataDirectory).slice(1);
+  const sockets = textOf('/proc/net/unix')
+    .split('\n')
+    .filter((line) => line.includes(name))
+    .map((line) => `socket:[${line.trim().split(/\s+/)[6]}]`);
+  if (sockets.length === 0) return null;
+  const pids = readdirSync('/proc').filter((one) => /^\d+$/.test(one));
+  const found = pids.find((pid) => openFilesOf(pid).some((file) => sockets.includes(file)));
+  return found === undefined ? null : Number(found);
+}
+
+function openFilesOf(pid: string): readonly string[] {
+  const orNothing = (read: () => readonly string[]): readonly string[] => {
+    try {
+      return read();
+    } catch {
+      return [];
+    }
+  };
+  return orNothing(() => readdirSync(`/proc/${pid}/fd`)).flatMap((fd) =>
+    orNothing(() => [readlinkSync(`/proc/${pid}/fd/${fd}`)]),
+  );
 }

@@ -135,6 +135,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     keepaliveCount,
     leaseTtlMs,
     fastFailover: read.boolean('fast_failover'),
+    autoSync: read.boolean('auto_sync'),
     quorum,
     priority: read.integer('priority', 0, 1_000_000),
     afterCommand: read.text('after_command'),

@@ -4,6 +4,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { keywordOf, parseConninfo } from '../core/formats/conninfo.js';
 import { classifyFailure, type Failure, isSilence } from '../postgres/failure.js';
 import { type FileEntry, readConfigurationFile } from '../process/configuration-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
@@ -80,13 +81,14 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   if (request.finishesCopies === true && path) await settle(dataPlaceOf(path));
   const directory = directoryOf(path);
   const known = typeof directory === 'string' ? null : directory;
-  const given = first.get('conninfo')?.text;
+  const placed = first.has('conninfo') ? [] : conninfoInFiles(request.env, known);
+  const given = (first.get('conninfo') ?? placed[0])?.text;
   const ownConninfo =
     request.byDataDirectory === true && known !== null
       ? conninfoOfServer(known, given ?? '')
       : (given ?? defaultConninfo(request.env, known));
   const server = await serverLayer(ownConninfo, known, request);
-  const values = mergeEntries([file.entries, server.contents.entries, ...outer]);
+  const values = mergeEntries([file.entries, server.contents.entries, placed, ...outer]);
   const dataDirectory = known?.path ?? server.dataDirectory;
   const judged = judge(values, { ownConninfo, dataDirectory });
   const problems = [
@@ -144,6 +146,20 @@ function configLayer(path: string | null): FileLayer {
 
 function directoryOf(path: string | undefined): DataDirectory | string | null {
   return path === undefined || path === '' ? null : readDataDirectory(path);
+}
+
+/**
+ * pg_keeper.conninfo in the server's files, with which the first connection can already be made. Unless it
+ * or the environment names a server, it gets the socket and port of the data directory.
+ */
+function conninfoInFiles(env: NodeJS.ProcessEnv, directory: DataDirectory | null): readonly SettingEntry[] {
+  if (directory === null) return [];
+  const { entries } = entriesOfFile(directory.contents.entries, 'server');
+  const entry = entries.findLast(({ name }) => name === 'conninfo');
+  if (entry === undefined || parseConninfo(entry.text).kind === 'problem') return [];
+  const namesServer = ['port', 'service'].some((keyword) => keywordOf(entry.text, keyword) !== undefined);
+  if (namesServer || env['PGHOST'] || env['PGPORT']) return [entry];
+  return [{ ...entry, text: conninfoOfServer(directory, entry.text) }];
 }
 
 /** PGHOST and PGPORT come first, then the socket and port of the data directory, then libpq's defaults. */

@@ -14,6 +14,7 @@ export interface Settings {
   readonly keepaliveCount: number;
   readonly leaseTtlMs: number;
   readonly fastFailover: boolean;
+  readonly autoSync: boolean;
   readonly quorum: 'auto' | 'strict';
   readonly priority: number;
   /** Shell commands; '' = none. */
@@ -88,6 +89,7 @@ export type SettingName =
   | 'lag_history_retention'
   | 'lost_wal_limit'
   | 'manage_slots'
+  | 'auto_sync'
   | 'log_level'
   | 'log_format'
   | 'cluster_name'
@@ -269,6 +271,13 @@ export const definitions: readonly Definition[] = [
     meaning:
       'keep a replication slot for every other node on this server, and stream through a slot as a standby',
   },
+  {
+    name: 'auto_sync',
+    fallback: 'off',
+    value: 'on|off',
+    meaning:
+      'if synchronous_standby_names is not configured, make commits wait for enough standbys to survive the loss of any minority',
+  },
   { name: 'log_level', fallback: 'info', value: 'LEVEL', meaning: 'trace, debug, info, warn or error' },
   {
     name: 'log_format',
@@ -350,6 +359,7 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     keepaliveCount: settings.keepaliveCount,
     leaseTtlMs: settings.leaseTtlMs,
     fastFailover: settings.fastFailover,
+    autoSync: settings.autoSync,
     quorum: settings.quorum,
     priority: settings.priority,
     startupGraceMs: settings.startupGraceMs,

@@ -6,11 +6,11 @@
 import { chmodSync, chownSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { grantsFor } from '../postgres/grants.js';
 import { migrateUp } from '../postgres/migrations.js';
 import { ownerOfServers } from '../process/default-owner.js';
 import type { PostgresInstallation } from '../process/find-postgres.js';
 import { freePort } from './free-port.js';
-import { grantsFor } from './grants.js';
 import { endEverythingIn, releaseMemory } from './leftovers.js';
 import { freshFolder } from './owned-folder.js';
 import { TestServer } from './server.js';

@@ -8,10 +8,10 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { grantsFile } from '../../src/postgres/grants.js';
 import { migrationsFolder } from '../../src/postgres/migrations.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster } from '../../src/testbed/cluster.js';
-import { grantsFile } from '../../src/testbed/grants.js';
 import type { TestServer } from '../../src/testbed/server.js';
 
 /** The cache is next to the compiled tests, so later runs reuse it. */

@@ -13,3 +13,12 @@ export async function confirm(node: string): Promise<void> {
   question.close();
   if (typed.trim() !== node) throw new CommandFailure(exitCodes.failed, 'not confirmed; nothing was done');
 }
+
+/** Asks for a yes or no. Without a terminal, the answer is no. */
+export async function agrees(text: string): Promise<boolean> {
+  if (!process.stdin.isTTY) return false;
+  const question = createInterface({ input: process.stdin, output: process.stderr });
+  const answer = await question.question(`${text} [y/N] `);
+  question.close();
+  return /^y(es)?$/i.test(answer.trim());
+}

@@ -101,7 +101,11 @@ function leadingNowhere(present: string, more: Readonly<Record<string, string | 
 }
 
 export function followsNobody(obs: Observation): boolean {
-  return addressOf(obs.primaryConninfo)?.host === noServer;
+  return leadsNowhere(obs.primaryConninfo);
+}
+
+export function leadsNowhere(conninfo: string): boolean {
+  return addressOf(conninfo)?.host === noServer;
 }
 
 /**

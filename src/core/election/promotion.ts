@@ -18,6 +18,7 @@ import { isHandedTo } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { holdNames, type Observation } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
+import { configuredNames } from '../replication/sync-plan.js';
 import { abandon, enterPhase, isFrozen } from './election-round.js';
 import { isLossAccepted } from './failover-request.js';
 import { keepWaiting, mayWait, walkEpoch, walkEstablish, walkNames, willSync } from './new-epoch.js';
@@ -275,7 +276,7 @@ export function ingestPromotion(
   if (arrived === null || arrived.voter !== k.settings.name) return;
   const { answer, command } = arrived;
   if (answer.kind === 'wish') {
-    e.file = answer.file;
+    e.file = configuredNames(k, answer.file);
     e.wishRead = true;
     // With an error in the files, the commit hold could never be lifted, and nobody could see that this
     // server was asked to promote. Let a node with working files go first.

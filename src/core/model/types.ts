@@ -196,6 +196,8 @@ export interface CoreSettings {
   readonly keepaliveCount: number;
   readonly leaseTtlMs: number;
   readonly fastFailover: boolean;
+  /** If the files do not set synchronous_standby_names, it follows the voters (sync-plan.ts). */
+  readonly autoSync?: boolean;
   readonly quorum: 'auto' | 'strict';
   readonly priority: number;
   readonly startupGraceMs: number;

@@ -25,6 +25,7 @@ import { alteredNames, reconcileForeignNames } from './foreign-names.js';
 import { canLeave, isVoter } from './membership.js';
 import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
 import {
+  configuredNames,
   describeSync,
   desiredSync,
   isSameWish,
@@ -294,7 +295,8 @@ function isAltered({ registry }: Keeper, m: Master, file: string | null, effecti
  * remembers, then the value in effect.
  */
 function ingestWish(k: Keeper, turn: Turn, m: Master, answer: Extract<Answer, { kind: 'wish' }>): void {
-  const { file, effective } = answer;
+  const { effective } = answer;
+  const file = configuredNames(k, answer.file);
   const known = k.registry?.syncWish ?? '';
   const first = m.fileWish === undefined;
   const changed = !first && m.fileWish !== file;

@@ -14,9 +14,29 @@
 import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/standby-names.js';
 import type { SyncRow } from '../model/effects.js';
 import type { Wish, WishProblem } from '../model/master-state.js';
+import type { Keeper } from '../model/state.js';
 import { holdNames, type Registry, type Voter } from '../model/types.js';
 
 export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
+
+/**
+ * An election needs one of the k standbys that acknowledged the last commit. It therefore survives the loss
+ * of the master and k - 1 standbys, and k has to be the size of the largest minority.
+ */
+export function neededForMinority({ voters }: Registry): number {
+  const standbys = voters.filter(({ kind }) => kind === 'node').length - 1;
+  return Math.max(1, Math.min(Math.floor((voters.length - 1) / 2), standbys));
+}
+
+/**
+ * The synchronous_standby_names of the configuration files. If they have none, auto_sync supplies one as soon
+ * as a standby votes.
+ */
+export function configuredNames({ settings, registry }: Keeper, file: string | null): string | null {
+  if (file !== null || settings.autoSync !== true || registry === null) return file;
+  const hasStandby = registry.voters.filter(({ kind }) => kind === 'node').length > 1;
+  return hasStandby ? `ANY ${neededForMinority(registry)} (*)` : null;
+}
 
 /**
  * Resolves a desired configuration to nodes. If the list names the present master but not the former one,

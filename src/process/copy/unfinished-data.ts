@@ -99,7 +99,7 @@ export function finishSwap(dataDirectory: string): boolean {
 }
 
 /**
- * Kills any pg_basebackup or pg_rewind that works on this folder, and returns whether there was one. These
+ * Kills any pg_basebackup, pg_rewind or initdb on this folder, and returns whether there was one. These
  * programs outlive a killed worker, and would write into the new copy.
  */
 export function endOrphans(folder: string): boolean {
@@ -111,7 +111,7 @@ export function endOrphans(folder: string): boolean {
       const words = readFileSync(`/proc/${entry}/cmdline`, 'utf8').split('\0');
       const at = words.indexOf('-D');
       if (
-        !/\/pg_(basebackup|rewind)$/.test(words[0] ?? '') ||
+        !/\/(pg_basebackup|pg_rewind|initdb)$/.test(words[0] ?? '') ||
         at < 0 ||
         resolve(words[at + 1] ?? '') !== resolve(folder)
       )

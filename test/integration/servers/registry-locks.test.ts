@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
+import { grantsFor } from '../../../src/postgres/grants.js';
 import { writeSync } from '../../../src/postgres/registry.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
-import { grantsFor } from '../../../src/testbed/grants.js';
 import { until } from '../../../src/testbed/until.js';
 import { refusal } from '../../support/refusal.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';

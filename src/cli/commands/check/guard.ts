@@ -30,7 +30,7 @@ export async function guardFindings(
   if (process.platform !== 'linux' || !isGuarded || dataDirectory === null || postmaster === null) return [];
   if (!serverProcesses(dataDirectory).some(({ pid }) => pid === postmaster))
     return [about('problem', own.name, 'guard', whyUnseen, howToSee)];
-  const found = await answers(dataDirectory);
+  const found = await guardAnswers(dataDirectory);
   if (found === null) return [];
   return [
     found
@@ -46,7 +46,7 @@ export async function guardFindings(
 }
 
 /** Tests whether the guard accepts a connection, and sends nothing. Null if this user cannot find out. */
-function answers(dataDirectory: string): Promise<boolean | null> {
+export function guardAnswers(dataDirectory: string): Promise<boolean | null> {
   if (!existsSync(join(dataDirectory, 'pgkeeper.guard'))) return Promise.resolve(false);
   return new Promise((resolve) => {
     try {

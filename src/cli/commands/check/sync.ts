@@ -2,6 +2,7 @@
 
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import type { Registry } from '../../../core/model/types.js';
+import { neededForMinority } from '../../../core/replication/sync-plan.js';
 import { answered, type ClusterPoll, syncOf } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { heldCommitsOf } from '../../cluster/held-commits.js';
@@ -34,20 +35,6 @@ export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
       `unless that is intended, ${setNames(anyOfAll(registry))}`,
     ),
   ];
-}
-
-/** How many voters, the master among them, can be lost while a majority is left. */
-function minorityOf({ voters }: Registry): number {
-  return Math.floor((voters.length - 1) / 2);
-}
-
-/**
- * An election needs one of the k standbys that acknowledged the last commit. It therefore survives the loss
- * of the master and k - 1 standbys, and k has to be the size of the largest minority.
- */
-function neededForMinority(registry: Registry): number {
-  const standbys = registry.voters.filter(({ kind }) => kind === 'node').length - 1;
-  return Math.max(1, Math.min(minorityOf(registry), standbys));
 }
 
 function minorityFindings(registry: Registry): readonly Finding[] {

@@ -1,11 +1,11 @@
 /**
  * Reads the privileges of the workers' role from deploy/grants.sql. An administrator runs that file with
- * psql. The testbed runs the same statement directly, so it needs no second list of privileges.
+ * psql. `init` and the testbed run the same statement directly, so there is no second list of privileges.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
-import { migrationsFolder } from '../postgres/migrations.js';
+import { migrationsFolder } from './migrations.js';
 
 /** Path of deploy/grants.sql in the package. */
 export function grantsFile(): string {

@@ -1,0 +1,99 @@
+/** The lines of pg_hba.conf that `init` writes and that `join` takes over from the master. */
+import type pg from 'pg';
+import { withBlock, withoutBlock } from './marked-block.js';
+import { workerRole } from './password.js';
+
+export function workerRules(networks: readonly string[], hasTls: boolean): readonly string[] {
+  const type = hasTls ? 'hostssl' : 'host';
+  const databases = ['all', 'replication'];
+  return [
+    `local all ${workerRole} scram-sha-256`,
+    ...networks.flatMap((network) =>
+      databases.map((one) => `${type} ${one} ${workerRole} ${network} scram-sha-256`),
+    ),
+  ];
+}
+
+/** The file of a new server: its owner by the socket, and clients with a password. */
+export function newServerRules(networks: readonly string[]): string {
+  const places = new Set(['127.0.0.1/32', '::1/128', ...networks]);
+  return ['local all all peer', ...[...places].map((one) => `host all all ${one} scram-sha-256`), ''].join(
+    '\n',
+  );
+}
+
+export interface HbaRule {
+  readonly type: string;
+  readonly database: readonly string[];
+  readonly user_name: readonly string[];
+  readonly address: string | null;
+  readonly netmask: string | null;
+  readonly auth_method: string;
+  readonly options: readonly string[] | null;
+}
+
+export async function readRules(client: pg.Client): Promise<readonly HbaRule[]> {
+  const { rows } = await client.query<HbaRule>(
+    'select type, database, user_name, address, netmask, auth_method, options from pg_hba_file_rules where error is null',
+  );
+  return rows;
+}
+
+const quoted = (word: string): string =>
+  /^[^\s,"#@]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;
+
+/** The length of the prefix, or null for a mask with gaps. */
+function prefixOf(netmask: string): number | null {
+  const [separator, radix, width] = netmask.includes(':') ? [':', 16, 16] : ['.', 10, 8];
+  const bits = netmask
+    .split(separator)
+    .map((part) => (Number.parseInt(part, radix) || 0).toString(2).padStart(width, '0'))
+    .join('');
+  return /^(1*)0*$/.exec(bits)?.[1]?.length ?? null;
+}
+
+export function lineOf({
+  type,
+  database,
+  user_name,
+  address,
+  netmask,
+  auth_method,
+  options,
+}: HbaRule): string {
+  const prefix = netmask === null ? null : prefixOf(netmask);
+  const place = prefix === null ? [address, netmask] : [`${address}/${prefix}`];
+  const lists = [database, user_name].map((names) => names.map(quoted).join(','));
+  const own = (options ?? []).map((option) =>
+    option.replace(/=(.*)$/s, (_, value: string) => `=${quoted(value)}`),
+  );
+  return [type, ...lists, ...place, auth_method, ...own].filter((word) => word !== null).join(' ');
+}
+
+function rulesIn(text: string): readonly string[] {
+  return text.split('\n').map((line) =>
+    line
+      .replace(/\s#.*$/, '')
+      .trim()
+      .split(/\s+/)
+      .join(' '),
+  );
+}
+
+/**
+ * Gives a file the rules of the master. Those of the workers' role go into the marked block. If any of the
+ * others is missing, all of them are put on top in the master's order, because the first match decides.
+ */
+export function withRulesOf(master: readonly HbaRule[], role: string, text: string): string {
+  const isWorkers = ({ user_name }: HbaRule): boolean => user_name.length === 1 && user_name[0] === role;
+  // Only the leading rules can be moved into the block without a change of order.
+  const leading = master.findIndex((rule) => !isWorkers(rule));
+  const count = leading < 0 ? master.length : leading;
+  const [own, others] = [master.slice(0, count).map(lineOf), master.slice(count).map(lineOf)];
+  const rest = withoutBlock(text, () => false);
+  const present = new Set(rulesIn(rest));
+  const taken = others.every((line) => present.has(line))
+    ? ''
+    : `# The rules of the master, taken over when this node joined.\n${others.join('\n')}\n\n`;
+  return withBlock(taken + rest, own, 'top');
+}

@@ -1,0 +1,69 @@
+/** `pgkeeper init`: examines a running master, and finds the settings that it lacks. */
+import type pg from 'pg';
+import { type InstalledSchema, installedSchema } from '../../../postgres/schema-version.js';
+import type { SettingValues } from './options.js';
+import { workerRole } from './password.js';
+import { betterDefaults } from './server-settings.js';
+
+interface Setting {
+  readonly setting: string;
+  readonly source: string;
+  readonly context: string;
+}
+
+export interface MasterFacts {
+  readonly isStandby: boolean;
+  readonly settings: Readonly<Record<string, Setting>>;
+  readonly schema: InstalledSchema;
+  readonly nodes: readonly { readonly name: string; readonly conninfo: string }[];
+  readonly hasDblink: boolean;
+  readonly roleHasPassword: boolean;
+  /** The first mistake in the configuration files. A reload would have no effect, and a restart would fail. */
+  readonly fileMistake: string | null;
+}
+
+const factsSql = `select pg_is_in_recovery() as "isStandby",
+  (select json_object_agg(name, json_build_object('setting', setting, 'source', source, 'context', context))
+    from pg_settings) as settings,
+  exists (select from pg_available_extensions where name = 'dblink') as "hasDblink",
+  exists (select from pg_authid where rolname = $1 and rolpassword is not null) as "roleHasPassword",
+  coalesce(
+    (select format('%s line %s: %s', sourcefile, sourceline, error) from pg_file_settings
+      where error is not null and not exists (select from pg_file_settings where applied) limit 1),
+    (select format('pg_hba.conf line %s: %s', line_number, error) from pg_hba_file_rules where error is not null limit 1)
+  ) as "fileMistake"`;
+
+export async function readMasterFacts(client: pg.Client): Promise<MasterFacts> {
+  const { rows } = await client.query<Omit<MasterFacts, 'schema' | 'nodes'>>(factsSql, [workerRole]);
+  const schema = await installedSchema(
+    async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
+  );
+  const hasRegistry = schema.kind === 'extension' || schema.kind === 'migration';
+  const nodes = hasRegistry ? (await client.query('select name, conninfo from pgkeeper.node_info')).rows : [];
+  return { ...(rows[0] as MasterFacts), schema, nodes };
+}
+
+export interface LackingSettings {
+  /** Without these the node cannot work. */
+  readonly needed: SettingValues;
+  /** These can wait for the next restart. */
+  readonly wanted: SettingValues;
+}
+
+/** Enough for five nodes, a copy and a backup. It is also PostgreSQL's default. */
+const senders = 10;
+
+export function lackingSettings({ settings }: MasterFacts): LackingSettings {
+  const is = (name: string, value: string): boolean => settings[name]?.setting === value;
+  const needed: Record<string, string> = {};
+  const wanted = Object.fromEntries(
+    Object.entries(betterDefaults).filter(([name]) => settings[name]?.source === 'default'),
+  );
+  if (is('wal_level', 'minimal')) needed['wal_level'] = 'replica';
+  for (const name of ['max_wal_senders', 'max_replication_slots'])
+    if (Number(settings[name]?.setting) < senders / 2) needed[name] = String(senders);
+  for (const name of ['full_page_writes', 'allow_alter_system']) if (is(name, 'off')) needed[name] = 'on';
+  if (is('hot_standby', 'off')) wanted['hot_standby'] = 'on';
+  if (is('wal_log_hints', 'off') && is('data_checksums', 'off')) wanted['wal_log_hints'] = 'on';
+  return { needed, wanted };
+}

@@ -1,0 +1,304 @@
+/** `pgkeeper init`: checks everything and decides everything, before the first change. */
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { formatConninfo, keywordOf } from '../../../core/formats/conninfo.js';
+import { type DataDirectory, dataPlaceOf } from '../../../process/data-directory.js';
+import { findPostgres } from '../../../process/find-postgres.js';
+import { knownNodes } from '../../../process/known-nodes.js';
+import { messageOf } from '../../../text/error-text.js';
+import { refused } from '../clone/target.js';
+import {
+  accepts,
+  addressOfHost,
+  checkedNetwork,
+  defaultHost,
+  defaultNetwork,
+  isInNetwork,
+  isOwnAddress,
+  listenAddressesFor,
+  portInUse,
+  StandIn,
+} from './address.js';
+import { lackingSettings, type MasterFacts, readMasterFacts } from './init-facts.js';
+import { directoryAt, isRunning, isStandby, type LocalServer, lastBinDirectory } from './local-server.js';
+import { finishNewServer, isVacant } from './new-server.js';
+import {
+  type NodeRequest,
+  nodeRequestOf,
+  type SettingValues,
+  type SetupOptions,
+  wrongUsage,
+} from './options.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
+import { generatePassword, givenPassword, newPassfile, storedPassword, workerRole } from './password.js';
+import {
+  betterDefaults,
+  refuseBadSettings,
+  settingsInBlock,
+  socketFolder,
+  weeklyLog,
+  workerConninfo,
+} from './server-settings.js';
+import { planServices } from './services.js';
+import { type Login, withSuperuser } from './superuser.js';
+
+export interface InitOptions extends SetupOptions {
+  readonly network?: readonly string[];
+  readonly cluster?: string;
+  readonly async?: boolean;
+  readonly passfile?: string;
+  readonly username?: string;
+  readonly dbname: string;
+}
+
+export interface PreparedInit extends ServerPart {
+  readonly server: LocalServer;
+  readonly login: Login;
+  /** Null if the server is yet to be made. */
+  readonly directory: DataDirectory | null;
+  readonly networks: readonly string[];
+  readonly passfile: string;
+  readonly password: string;
+  /** How the other nodes reach this one. */
+  readonly conninfo: string;
+}
+
+/** What depends on whether the server is new, stopped or running. */
+interface ServerPart {
+  readonly port: number;
+  readonly settings: SettingValues;
+  readonly hasTls: boolean;
+  /** The settings for which a running server must be restarted. */
+  readonly restartFor: readonly string[];
+  readonly notes: readonly string[];
+}
+
+interface Place {
+  readonly host: string;
+  readonly address: string;
+  readonly networks: readonly string[];
+}
+
+export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
+  const request = nodeRequestOf(options);
+  const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
+  const owner = ownerFor(dataDirectory);
+  refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
+  finishNewServer(dataDirectory);
+  const directory = existingServer(options, dataDirectory);
+  const earlier = (directory === null ? null : settingsInBlock(directory.configFile)) ?? {};
+  const login = { owner, username: options.username, dbname: options.dbname };
+  const facts =
+    directory !== null && isRunning(dataDirectory)
+      ? await withSuperuser(directory, login, ({ client }) => readMasterFacts(client))
+      : null;
+  if (facts !== null) refuseUnfitMaster(facts, options, earlier);
+  const place = await placeOf(options, facts);
+  const binDirectory = programsOf(options.binDirectory ?? lastBinDirectory(dataDirectory));
+  const part =
+    facts === null
+      ? await newServerPart(options, request, place, owner, earlier)
+      : await runningPart(options, request, place, facts, dataDirectory);
+  const { passfile, password } = await secretOf(options, owner, dataDirectory, earlier, facts);
+  const settings = {
+    ...earlier,
+    ...part.settings,
+    ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
+    ...(options.async === true ? { 'pg_keeper.auto_sync': 'off' } : {}),
+    ...request.settings,
+    'pg_keeper.node_name': options.name,
+    'pg_keeper.conninfo': workerConninfo(workerRole, options.dbname, passfile),
+  };
+  await refuseBadSettings(settings, owner, binDirectory);
+  const configFile = directory?.configFile ?? join(dataDirectory, 'postgresql.conf');
+  const files = { dataDirectory, configFile, binDirectory };
+  const services = options.service ? await planServices(files, owner, options.name) : null;
+  const keywords = {
+    host: place.host,
+    port: String(part.port),
+    dbname: options.dbname,
+    user: workerRole,
+    passfile,
+  };
+  const conninfo = formatConninfo(
+    new Map(Object.entries({ ...keywords, ...(part.hasTls ? { sslmode: 'require' } : {}) })),
+  );
+  const server = { dataDirectory, binDirectory, services, timeoutMs: request.timeoutMs };
+  return {
+    ...part,
+    settings,
+    server,
+    login,
+    directory,
+    networks: place.networks,
+    passfile,
+    password,
+    conninfo,
+  };
+}
+
+/** Null for an empty directory. A stopped server is accepted only if an earlier `init` made it. */
+function existingServer(options: InitOptions, dataDirectory: string): DataDirectory | null {
+  if (isVacant(dataDirectory)) {
+    if (dataDirectory === resolve(options.dataDirectory)) return null;
+    throw refused(`${options.dataDirectory} names the empty data directory ${dataDirectory}`, [
+      'Create and start that server first, or give an empty directory with -D.',
+    ]);
+  }
+  if (!existsSync(join(dataDirectory, 'PG_VERSION')))
+    throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [
+      'Give an empty or new directory with -D, or that of the running master.',
+    ]);
+  const directory = directoryAt(options.dataDirectory);
+  if (isStandby(dataDirectory)) throw notMaster();
+  const isOurs = settingsInBlock(directory.configFile)?.['pg_keeper.node_name'] === options.name;
+  if (isRunning(dataDirectory) || (isOurs && knownNodes(dataDirectory).length < 2)) return directory;
+  throw refused(`${dataDirectory} is not empty: it holds a server that does not run`, [
+    'To adopt it, start it first, and be sure that no other server is master. Otherwise give an empty directory.',
+  ]);
+}
+
+function notMaster(): Error {
+  return refused('this server is a standby', [
+    'Run pgkeeper init on the master, and then pgkeeper join here.',
+  ]);
+}
+
+function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: SettingValues): void {
+  if (facts.isStandby) throw notMaster();
+  if (facts.fileMistake !== null) throw refused(facts.fileMistake, ['Correct that line first.']);
+  if (facts.schema.kind === 'foreign') throw refused(facts.schema.detail, ['Give another database with -d.']);
+  if (!facts.hasDblink)
+    throw refused('the extension dblink is not available', ["Install PostgreSQL's contrib package."]);
+  const names = facts.nodes.map((node) => node.name);
+  if (names.length > 0 && !(names.includes(name) && earlier['pg_keeper.node_name'] === name))
+    throw refused(`this server already has a registry, with the nodes ${names.join(', ')}`, [
+      'Add further hosts with pgkeeper join. To start again, run pgkeeper uninstall first.',
+    ]);
+}
+
+async function placeOf(options: InitOptions, facts: MasterFacts | null): Promise<Place> {
+  const given = (options.network ?? []).flatMap((text) => text.split(',')).map(checkedNetwork);
+  const registered = facts?.nodes.find(({ name }) => name === options.name)?.conninfo;
+  const known = registered === undefined ? undefined : keywordOf(registered, 'host');
+  if (known !== undefined && options.host !== undefined && options.host !== known)
+    throw refused(`${options.name} is already registered at ${known}`, ['Leave out --host.']);
+  const host = options.host ?? known ?? defaultHost(given);
+  const address = await addressOfHost(host);
+  if (!(await isOwnAddress(address)))
+    throw refused(`${host} is not an address of this host, so the other nodes could not reach it there`, [
+      'Correct --host. "ip address" lists the addresses.',
+    ]);
+  if (given.length > 0 && !given.some((network) => isInNetwork(address, network)))
+    throw wrongUsage(`the address ${address} is not in the network ${given.join(', ')}`, [
+      'Correct --host or --network.',
+    ]);
+  return { host, address, networks: given.length > 0 ? given : [defaultNetwork(address)] };
+}
+
+function programsOf(given: string | undefined): string {
+  try {
+    return findPostgres(given === undefined ? null : resolve(given)).binDirectory;
+  } catch (error) {
+    throw refused(messageOf(error).replace(/--bin$/, '--bin-directory'));
+  }
+}
+
+async function newServerPart(
+  options: InitOptions,
+  request: NodeRequest,
+  { address }: Place,
+  owner: ServerOwner,
+  earlier: SettingValues,
+): Promise<ServerPart> {
+  if (options.dbname !== 'postgres') throw wrongUsage('-d: a new server has only the database postgres');
+  const port = request.port ?? Number(earlier['port'] ?? 5432);
+  const listen = listenAddressesFor(address);
+  const standIn = await StandIn.at(listen, port);
+  if (standIn === null) throw portInUse(port);
+  await standIn.close();
+  const settings = {
+    ...betterDefaults,
+    ...weeklyLog,
+    'pg_keeper.auto_sync': 'on',
+    ...earlier,
+    listen_addresses: listen,
+    port: String(port),
+    unix_socket_directories: socketFolder(owner, resolve(options.dataDirectory), options.name, port),
+  };
+  const hasTls = /^(on|true|yes|1)$/i.test(request.settings['ssl'] ?? earlier['ssl'] ?? '');
+  return { port, settings, hasTls, restartFor: [], notes: [] };
+}
+
+async function runningPart(
+  options: InitOptions,
+  request: NodeRequest,
+  { address }: Place,
+  facts: MasterFacts,
+  dataDirectory: string,
+): Promise<ServerPart> {
+  const current = (name: string): string => facts.settings[name]?.setting ?? '';
+  const port = Number(current('port'));
+  if (request.port !== null && request.port !== port)
+    throw wrongUsage(`--port ${request.port}: this server runs on port ${port}`, ['Leave out --port.']);
+  const { wanted, ...lacking } = lackingSettings(facts);
+  const needed: Record<string, string> = { ...lacking.needed };
+  if (!(await accepts(address, port))) {
+    const listen = listenAddressesFor(address);
+    needed['listen_addresses'] =
+      listen === '*' ? listen : [current('listen_addresses'), listen].filter(Boolean).join(',');
+  }
+  const fixed = Object.keys(needed).filter((name) => facts.settings[name]?.source === 'command line');
+  if (fixed.length > 0)
+    throw refused(`${fixed.join(', ')} must change, but the server's command line sets that`, [
+      'Start the server without that option first.',
+    ]);
+  const needsRestart = (name: string): boolean => facts.settings[name]?.context === 'postmaster';
+  const optional = Object.keys({ ...wanted, ...request.settings }).filter(needsRestart);
+  const required = Object.keys(needed).filter(needsRestart);
+  const restartFor = required.length > 0 || options.restart === true ? [...required, ...optional] : [];
+  const notes = restartFor.length > 0 ? [] : optional.map(pendingNote);
+  const names = current('synchronous_standby_names');
+  const keepsNames = names !== '' && facts.nodes.length === 0;
+  if (keepsNames)
+    notes.push(`synchronous_standby_names stays '${names}': give the standbys these names when they join`);
+  const hasFiles = ['ssl_cert_file', 'ssl_key_file'].every((name) =>
+    existsSync(resolve(dataDirectory, current(name))),
+  );
+  const turnsTlsOn = current('ssl') === 'off' && hasFiles && facts.nodes.length === 0;
+  const settings = {
+    ...wanted,
+    ...needed,
+    ...(turnsTlsOn ? { ssl: 'on' } : {}),
+    ...(keepsNames || facts.nodes.length > 0 ? {} : { 'pg_keeper.auto_sync': 'on' }),
+  };
+  return { port, settings, hasTls: turnsTlsOn || current('ssl') === 'on', restartFor, notes };
+}
+
+function pendingNote(name: string): string {
+  return `${name} takes effect at the next restart; once the standbys have joined, run pgkeeper restart --pending`;
+}
+
+async function secretOf(
+  options: InitOptions,
+  owner: ServerOwner,
+  dataDirectory: string,
+  earlier: SettingValues,
+  facts: MasterFacts | null,
+): Promise<{ readonly passfile: string; readonly password: string }> {
+  const passfile =
+    keywordOf(earlier['pg_keeper.conninfo'] ?? '', 'passfile') ??
+    (options.passfile === undefined ? newPassfile(owner, dataDirectory) : resolve(options.passfile));
+  refuseUnusableFolder(owner, dirname(passfile), 'Give another place for the password with --passfile.');
+  const [given, stored] = [await givenPassword(options, workerRole), storedPassword(passfile, workerRole)];
+  if (given !== null && stored !== undefined && given !== stored && (facts?.nodes.length ?? 0) > 1)
+    throw refused(`the given password is not the one in ${passfile}, which the other nodes use too`, [
+      'Leave it out. docs/planned-work.md says how to change the password.',
+    ]);
+  // A standby may stream with the present password.
+  if (given === null && stored === undefined && facts?.roleHasPassword === true)
+    throw refused(`the role ${workerRole} exists, and has a password`, [
+      'Give that password, or a new one, with --password-file or -W.',
+    ]);
+  return { passfile, password: given ?? stored ?? generatePassword() };
+}

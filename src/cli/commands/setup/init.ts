@@ -1,0 +1,179 @@
+/** `pgkeeper init`: makes the first node, from an empty directory or from a running master. */
+import { join, resolve } from 'node:path';
+import pg from 'pg';
+import { withKeywords } from '../../../core/formats/conninfo.js';
+import { grantsFor } from '../../../postgres/grants.js';
+import { migrateUp } from '../../../postgres/migrations.js';
+import { replaceFile } from '../../../process/configuration-change.js';
+import type { Session } from '../../connection/session.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../terminal/output.js';
+import { refused } from '../clone/target.js';
+import { call } from '../nodes.js';
+import { newServerRules, workerRules } from './hba-rules.js';
+import { type InitOptions, type PreparedInit, prepareInit } from './init-preparation.js';
+import {
+  directoryAt,
+  hbaFileOf,
+  isRunning,
+  refuseRestartWithoutConsent,
+  reloadServer,
+  restartServer,
+  startServer,
+} from './local-server.js';
+import { backupEnding, blockIn, editFile, withBlock } from './marked-block.js';
+import { createServer } from './new-server.js';
+import { scramVerifier, storePassword, workerRole } from './password.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
+import { makeSocketFolder, writeSettings } from './server-settings.js';
+import { installServices, startWorker } from './services.js';
+import { migrationAs, withSuperuser } from './superuser.js';
+
+export async function runInit(options: InitOptions): Promise<ExitCode> {
+  const ready = await prepareInit(options);
+  const { server, directory, conninfo, restartFor } = ready;
+  const steps = [...serverSteps(ready, options), ...registrySteps(ready, options)];
+  const what = directory === null ? 'a new server' : 'the server';
+  showPlan(`Plan for ${options.name}, ${what} in ${server.dataDirectory}:`, steps, ready.notes);
+  if (options.dryRun !== true) {
+    if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
+    await runSteps(steps);
+  }
+  const joinLine = joinCommand(ready, options);
+  if (options.json === true)
+    printJson({
+      node: options.name,
+      dataDirectory: server.dataDirectory,
+      conninfo,
+      passfile: ready.passfile,
+      join: joinLine,
+      plan: steps.map(({ text }) => text),
+      dryRun: options.dryRun === true,
+    });
+  if (options.dryRun === true) say(dryRunEnd);
+  else report(ready, options, joinLine);
+  return exitCodes.done;
+}
+
+function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
+  const { server, directory, settings, networks, passfile, password, restartFor, login } = ready;
+  const { dataDirectory, binDirectory, services } = server;
+  const rules = (hbaFile: string): void =>
+    editFile(hbaFile, (text) => {
+      // A second run without --network must not lock out the nodes of the first.
+      const kept = options.network === undefined ? (blockIn(text) ?? []) : [];
+      return withBlock(text, [...new Set([...kept, ...workerRules(networks, ready.hasTls)])], 'top');
+    });
+  const access = `the role ${workerRole} may connect from ${networks.join(', ')}${ready.hasTls ? ', with TLS' : ''}`;
+  const steps: Step[] = [];
+  if (directory === null)
+    steps.push({
+      text: `create the server with ${join(binDirectory, 'initdb')}, with checksums, on port ${ready.port}; ${access}`,
+      run: () =>
+        createServer(login.owner, dataDirectory, binDirectory, (folder) => {
+          replaceFile(join(folder, 'pg_hba.conf'), newServerRules(networks));
+          rules(join(folder, 'pg_hba.conf'));
+          writeSettings(join(folder, 'postgresql.conf'), folder, settings);
+        }),
+    });
+  else
+    steps.push(
+      {
+        text: `set ${Object.keys(settings).join(', ')} in ${directory.configFile} (copy: *${backupEnding})`,
+        run: () => writeSettings(directory.configFile, dataDirectory, settings),
+      },
+      { text: `add to ${hbaFileOf(directory)}: ${access}`, run: () => rules(hbaFileOf(directory)) },
+    );
+  steps.push({
+    text: `keep the password of ${workerRole} in ${passfile}`,
+    run: () => storePassword(login.owner, passfile, workerRole, password),
+  });
+  if (services !== null)
+    steps.push({
+      text: `install ${[...services.files.keys()].join(' and ')}`,
+      run: () => installServices(services),
+    });
+  if (restartFor.length > 0)
+    steps.push({
+      text: `restart the server, for ${restartFor.join(', ')}`,
+      run: () => restartServer(server),
+    });
+  else if (isRunning(dataDirectory))
+    steps.push({ text: 'reload the server', run: () => reloadServer(dataDirectory) });
+  else
+    steps.push({
+      text: 'start the server',
+      run: () => {
+        makeSocketFolder(login.owner, settings);
+        return startServer(server);
+      },
+    });
+  return steps;
+}
+
+function registrySteps(ready: PreparedInit, { name, dbname }: InitOptions): readonly Step[] {
+  const { server, login, conninfo } = ready;
+  const { services } = server;
+  const inSql = (work: (session: Session) => Promise<void>) => (): Promise<void> =>
+    withSuperuser(directoryAt(server.dataDirectory), login, work);
+  const register = async ({ client }: Session): Promise<void> => {
+    const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
+    if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+  };
+  return [
+    {
+      text: `create the registry in the database ${dbname}, and the role ${workerRole}`,
+      run: inSql((session) => createRegistry(session, ready)),
+    },
+    ...(services === null ? [] : [{ text: `start ${services.worker}`, run: () => startWorker(services) }]),
+    {
+      text: `register ${name} as the master, at ${withKeywords(conninfo, { passfile: null })}`,
+      run: inSql(register),
+    },
+  ];
+}
+
+async function createRegistry(session: Session, { login, password }: PreparedInit): Promise<void> {
+  const { client } = session;
+  const { rows } = await client.query<{ version: number; extension: boolean; role: boolean }>(
+    `select current_setting('server_version_num')::int as version,
+      exists (select from pg_extension where extname = 'pg_keeper') as extension,
+      exists (select from pg_roles where rolname = $1) as role`,
+    [workerRole],
+  );
+  const { version = 0, extension = false, role = false } = rows[0] ?? {};
+  const outcome = extension ? null : await migrateUp(await migrationAs(login.owner, session));
+  if (outcome?.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
+  // PostgreSQL 14 cannot grant ALTER SYSTEM.
+  const rights =
+    version < 150_000
+      ? `alter role ${workerRole} superuser`
+      : grantsFor(workerRole, { withoutPassword: true });
+  const verifier = pg.escapeLiteral(scramVerifier(password));
+  await client.query(
+    `${role ? 'alter' : 'create'} role ${workerRole} login replication password ${verifier}; ${rights}`,
+  );
+}
+
+function joinCommand({ conninfo, passfile }: PreparedInit, options: InitOptions): string {
+  const nextName = options.name.replace(/\d*$/, (number) => String(Number(number || 1) + 1));
+  const words = [
+    ...['pgkeeper', 'join', '--from', withKeywords(conninfo, { passfile: null })],
+    ...['--password-file', options.passwordFile === undefined ? passfile : resolve(options.passwordFile)],
+    ...['-D', resolve(options.dataDirectory), '--name', nextName],
+    ...(options.service ? [] : ['--no-service']),
+  ];
+  return words.map(shellWord).join(' ');
+}
+
+function report({ server }: PreparedInit, options: InitOptions, joinLine: string): void {
+  say(`\n${options.name} is the master.`);
+  if (server.services === null)
+    say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+  say(
+    'Copy the file after --password-file to each other host. Then run this there, each with its own --name:',
+  );
+  if (options.json === true) say(joinLine);
+  else print(joinLine);
+}

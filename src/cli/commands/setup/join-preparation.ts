@@ -1,0 +1,349 @@
+/** `pgkeeper join`: checks everything and decides everything, before the first change. */
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
+import { isLoopback } from '../../../core/formats/conninfo-rules.js';
+import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
+import { targetOf } from '../../../postgres/connect.js';
+import { lastValue } from '../../../process/configuration-file.js';
+import { readUnfinished } from '../../../process/copy/unfinished-data.js';
+import { localConninfo } from '../../../process/data-directory.js';
+import { parseBoolean } from '../../../text/setting-values.js';
+import { connect } from '../../connection/session.js';
+import { Refusals } from '../../terminal/refusals.js';
+import { type CloneSource, cloneSource } from '../clone/source.js';
+import {
+  type CloneTarget,
+  claimTarget,
+  cloneTarget,
+  programsFor,
+  refused,
+  refuseFullDisk,
+} from '../clone/target.js';
+import { accepts, addressOfHost, isOwnAddress, listenAddressesFor, portInUse, StandIn } from './address.js';
+import { differingFrom, lastValues, neededByWorkers, raisedLimits, sharedSettings } from './join-settings.js';
+import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
+import { directoryAt, isRunning, isStandby, type LocalServer, lastBinDirectory } from './local-server.js';
+import { nodeRequestOf, type SettingValues, wrongUsage } from './options.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
+import { storedPassword } from './password.js';
+import {
+  refuseBadSettings,
+  settingsInBlock,
+  socketFolder,
+  weeklyLog,
+  workerConninfo,
+} from './server-settings.js';
+import { planServices } from './services.js';
+import { isUnused } from './unused-server.js';
+
+export interface PreparedJoin {
+  readonly source: JoinSource;
+  readonly origin: CloneSource;
+  readonly target: CloneTarget;
+  readonly server: LocalServer;
+  readonly owner: ServerOwner;
+  /** False if the directory holds a standby of this cluster. */
+  readonly copies: boolean;
+  readonly isRegistered: boolean;
+  readonly settings: SettingValues;
+  /** The password file that this host needs. Null if the conninfos have the password, or if there is none. */
+  readonly passfile: string | null;
+  /** How the other nodes reach this one. */
+  readonly conninfo: string;
+  /** A running standby does not listen at its address. */
+  readonly needsRestart: boolean;
+  /** The directory holds a running server that nobody has used, such as the one that Debian's package creates. */
+  readonly replacesUnused: boolean;
+  readonly notes: readonly string[];
+}
+
+export async function prepareJoin(options: JoinOptions): Promise<PreparedJoin> {
+  nodeRequestOf(options);
+  const owner = ownerFor(resolve(options.dataDirectory));
+  const target = cloneTarget(options.dataDirectory);
+  refuseUnusableFolder(owner, target.dataDirectory, 'Give another directory with -D.');
+  const earlier = lastValue(target.entries, 'pg_keeper.conninfo') ?? '';
+  const [file, user] = [keywordOf(earlier, 'passfile'), keywordOf(earlier, 'user')];
+  const source = await openSource(options, file && user ? storedPassword(file, user) : undefined);
+  try {
+    return await decide(options, owner, target, source);
+  } finally {
+    await source.session.client.end().catch(() => undefined);
+  }
+}
+
+async function decide(
+  options: JoinOptions,
+  owner: ServerOwner,
+  target: CloneTarget,
+  source: JoinSource,
+): Promise<PreparedJoin> {
+  const { dataDirectory } = target;
+  const request = nodeRequestOf(options);
+  const found = new Refusals();
+  const origin = await cloneSource(source.session, null, null, found);
+  found.complete({}, 'this join');
+  const isOfCluster =
+    target.systemIdentifier === origin.systemIdentifier && readUnfinished(dataDirectory) === null;
+  const copies = !isOfCluster || (options.force === true && !isRunning(dataDirectory));
+  const registered = source.nodes.find(({ name }) => isSameName(name, options.name));
+  const known = registered === undefined ? null : targetOf(registered.conninfo);
+  const host = options.host ?? known?.calledHost ?? origin.ownAddress ?? '';
+  const port = portOf(request.port, target, copies) ?? known?.port ?? 5432;
+  if (
+    registered !== undefined &&
+    (known?.calledHost !== host || known.port !== port || (copies && registered.is_master))
+  )
+    throw nameInUse(options.name, registered.conninfo);
+  const address = await addressOfHost(host);
+  if (!(await isOwnAddress(address)))
+    throw registered === undefined ? notHere(host) : nameInUse(options.name, registered.conninfo);
+  const conninfo =
+    registered?.conninfo ??
+    withKeywords(source.master.conninfo, { host, hostaddr: null, port: String(port) });
+
+  const runs = isRunning(dataDirectory);
+ const replacesUnused = copies && runs && (await isUnused(directoryAt(options.dataDirectory), owner));
+ const notes = copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : [];
+  if (!copies)
+    await found.gather(() => refuseUnfitStandby(options, target, source, registered !== undefined));
+  await found.gather(() => refuseTakenName(options.name, source, copies));
+  const lastUsed = copies ? undefined : lastBinDirectory(dataDirectory);
+  const binDirectory = await found.gather(() =>
+    programsFor(target, options.binDirectory ?? lastUsed, origin.major),
+  );
+  const isListening = runs && (await accepts(address, port));
+   await found.gather(() => refuseUnreachable(source, conninfo, address, isListening));
+  const passfile = passfileOf(source, owner);
+  if (passfile !== null)
+    await found.gather(() =>
+      refuseUnusableFolder(
+        owner,
+        dirname(passfile),
+        'Every node keeps the password in that folder. Run this as root.',
+      ),
+    );
+
+  const own = {
+    ...(isListening && !copies ? {} : { listen_addresses: listenAddressesOf(address, target, copies) }),
+    ...(copies ? { port: String(port) } : {}),
+    ...request.settings,
+    'pg_keeper.node_name': options.name,
+    'pg_keeper.conninfo': workerConninfo(
+      source.role,
+      targetOf(conninfo).database,
+      keywordOf(conninfo, 'passfile'),
+    ),
+  };
+  const taken = takenSettings({ source, origin, target, copies, owner, port, name: options.name });
+  const settings = await found.gather(() =>
+    withTls({ ...taken, ...own }, { source, origin, target, copies, owner }),
+  );
+  const ready = found.complete({ binDirectory, settings }, 'this join');
+  await refuseBadSettings(ready.settings, owner, ready.binDirectory);
+  const configFile = copies
+    ? (target.configFile ?? join(dataDirectory, 'postgresql.conf'))
+    : directoryAt(options.dataDirectory).configFile;
+  const files = { dataDirectory, configFile, binDirectory: ready.binDirectory };
+  const services = options.service ? await planServices(files, owner, options.name) : null;
+  return {
+    ...{ source, origin, target, owner, copies, passfile, conninfo, notes },
+    server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },
+    settings: ready.settings,
+    isRegistered: registered !== undefined,
+    needsRestart: !copies && runs && !isListening,
+replacesUnused,
+  };
+}
+
+function portOf(given: number | null, target: CloneTarget, copies: boolean): number | undefined {
+  if (copies) {
+    const configured = target.configFile === null ? undefined : lastValue(target.entries, 'port');
+    return given ?? (configured === undefined ? undefined : Number(configured));
+  }
+  const { port } = targetOf(
+    localConninfo(
+      directoryAt(target.configFile === null ? target.dataDirectory : dirname(target.configFile)),
+    ),
+  );
+  if (given !== null && given !== port)
+    throw wrongUsage(`--port ${given}: this standby has port ${port}`, ['Leave out --port.']);
+  return port;
+}
+
+function listenAddressesOf(address: string, target: CloneTarget, copies: boolean): string {
+  const present = lastValue(target.entries, 'listen_addresses') ?? 'localhost';
+  if (copies || !isLoopback(address)) return listenAddressesFor(address);
+  return [...new Set([...present.split(','), address])].filter(Boolean).join(',');
+}
+
+function nameInUse(name: string, conninfo: string): Error {
+  const { host, port } = targetOf(conninfo);
+  return refused(`the name ${name} belongs to the node at ${host}:${port}`, [
+    'Give this node another name with --name. pgkeeper del-node removes a node that is gone.',
+  ]);
+}
+
+function notHere(host: string): Error {
+  return refused(`${host} is not an address of this host, so the other nodes could not reach it there`, [
+    'Give the right one with --host. "ip address" lists the addresses.',
+  ]);
+}
+
+async function claimForCopy(
+  options: JoinOptions,
+  target: CloneTarget,
+  origin: CloneSource,
+  found: Refusals,
+): Promise<readonly string[]> {
+  const { dataDirectory, isEmpty, systemIdentifier } = target;
+  if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
+  if (isEmpty) return [];
+  if (
+    systemIdentifier !== null &&
+    readUnfinished(dataDirectory) === null &&
+    (options.force !== true || isRunning(dataDirectory))
+  )
+    throw refused(`${dataDirectory} is not empty: it holds a server of another cluster`, [
+      'If you do not need that server, stop it (on Debian: pg_ctlcluster VERSION NAME stop), and add --force.',
+      'Its data is then moved aside, not deleted.',
+    ]);
+  return claimTarget(target, options, found);
+}
+
+/** The name under which the standby streams now. */
+function streamingName({ entries }: CloneTarget): string {
+  const name = keywordOf(lastValue(entries, 'primary_conninfo') ?? '', 'application_name');
+  return name || lastValue(entries, 'cluster_name') || 'walreceiver';
+}
+
+function refuseUnfitStandby(
+  { name }: JoinOptions,
+  target: CloneTarget,
+  source: JoinSource,
+  isRegistered: boolean,
+): void {
+  const ownName = lastValue(target.entries, 'pg_keeper.node_name');
+  if (
+    ownName !== undefined &&
+    ownName !== name &&
+    source.nodes.some((node) => node.name === ownName) &&
+    isRunning(target.dataDirectory)
+  )
+    throw refused(`this server is already the node ${ownName}, or a copy of it`, [
+      'If it is a copy, remove pg_keeper.node_name from its configuration first.',
+    ]);
+  if (!isStandby(target.dataDirectory) && !(isRegistered && isRunning(target.dataDirectory)))
+    throw refused(`${target.dataDirectory} holds a server of this cluster that is no standby`, [
+      'pgkeeper rejoin brings a former master back. To replace it by a copy, stop it and add --force.',
+    ]);
+  const parsed = parseStandbyNames(source.standbyNames);
+  const lists = (one: string): boolean =>
+    parsed.kind === 'parsed' && parsed.value.names.some((listed) => isSameName(listed, one));
+  const present = streamingName(target);
+  if (lists(present) && !lists(name) && !lists('*') && !source.nodes.some((node) => node.name === present))
+    throw refused(
+      `commits on the master wait for this standby under the name ${present}, and could hang if it were renamed`,
+      [`Use --name ${present}, or add ${name} to synchronous_standby_names on the master first.`],
+    );
+}
+
+async function refuseTakenName(name: string, { session }: JoinSource, copies: boolean): Promise<void> {
+  const sql = `select from pg_stat_replication where application_name = $1
+    and ($2 or client_addr is distinct from inet_client_addr() and client_addr is not null and not client_addr << '127/8')`;
+  if ((await session.client.query(sql, [name, copies])).rows.length > 0)
+    throw refused(`another standby streams as ${name} already`, ['Give this node another name with --name.']);
+}
+
+/** Asks every running node to connect to this one. A stand-in listens there if the server does not yet. */
+async function refuseUnreachable(
+  source: JoinSource,
+  conninfo: string,
+  address: string,
+  isListening: boolean,
+): Promise<void> {
+  const { host, port } = targetOf(conninfo);
+  const standIn = isListening ? null : await StandIn.at(address, port);
+  if (!isListening && standIn === null) throw portInUse(port);
+  try {
+    for (const node of source.nodes) {
+      const session = await connect(
+        withKeywords(withPassword(node.conninfo, source.password), { connect_timeout: '3' }),
+      ).catch(() => null);
+      if (session === null) continue;
+      // A server that refuses the login has been reached too.
+      const attempt = (): Promise<boolean> =>
+        session.client
+          .query('select pgkeeper.server_facts($1)', [withKeywords(conninfo, { connect_timeout: '3' })])
+          .then(
+            () => true,
+            (error: Error) => !/does not answer/.test(error.message),
+          );
+      const isReached = await (standIn?.isReachedBy(attempt) ?? attempt());
+      await session.client.end();
+      if (!isReached)
+        throw refused(`${node.name} cannot connect to this host at ${host}:${port}`, [
+          'Open that port in the firewall, or give the address that the other nodes can reach with --host.',
+        ]);
+    }
+  } finally {
+    await standIn?.close();
+  }
+}
+
+function passfileOf({ master, password }: JoinSource, owner: ServerOwner): string | null {
+  if (password === undefined || keywordOf(master.conninfo, 'password') !== undefined) return null;
+  return keywordOf(master.conninfo, 'passfile') ?? join(owner.home, '.pgpass');
+}
+
+type Situation = Pick<PreparedJoin, 'source' | 'origin' | 'target' | 'copies' | 'owner'>;
+
+/** The copy brings the master's postgresql.conf, and this host has no other one. */
+const bringsConfiguration = ({ copies, origin, target }: Situation): boolean =>
+  copies && target.configFile === null && origin.configInside !== false;
+
+function takenSettings(
+  situation: Situation & { readonly port: number; readonly name: string },
+): SettingValues {
+  const { source, origin, target, copies, owner, port, name } = situation;
+  const shared = sharedSettings(source.settings);
+  if (!copies) {
+    const earlier = settingsInBlock(target.configFile ?? join(target.dataDirectory, 'postgresql.conf'));
+    return { ...differingFrom(target.entries, neededByWorkers(shared)), ...earlier };
+  }
+  const own =
+    target.configFile === null ? [] : target.entries.filter(({ path }) => !path.endsWith('.auto.conf'));
+  const earlier = target.configFile === null ? null : settingsInBlock(target.configFile);
+  const taken = { ...earlier, ...differingFrom(own, shared) };
+  const limits = raisedLimits(origin.limits, (limit) => taken[limit] ?? lastValue(own, limit));
+  if (target.configFile !== null) return { ...taken, ...limits };
+  const socket = { unix_socket_directories: socketFolder(owner, target.dataDirectory, name, port) };
+  return { ...(bringsConfiguration(situation) ? {} : weeklyLog), ...taken, ...limits, ...socket };
+}
+
+/** Keeps TLS on if this node will have a certificate. Refuses a node without one if the cluster requires TLS. */
+function withTls(settings: SettingValues, situation: Situation): SettingValues {
+  const { source, target, copies, owner } = situation;
+  const [master, own] = [
+    lastValues(source.settings),
+    copies && target.configFile === null ? [] : target.entries,
+  ];
+  const isRequired = /^(require|verify)/.test(keywordOf(source.master.conninfo, 'sslmode') ?? '');
+  if (!isRequired && parseBoolean(settings['ssl'] ?? 'off') !== true) return settings;
+  const fileOf = (name: string, usual: string): string =>
+    settings[name] ?? lastValue(own, name) ?? master[name] ?? usual;
+  const files = {
+    ssl_cert_file: fileOf('ssl_cert_file', 'server.crt'),
+    ssl_key_file: fileOf('ssl_key_file', 'server.key'),
+  };
+  // A file inside the master's data directory comes with the copy.
+  const isMissing = (path: string): boolean =>
+    !(copies && !path.startsWith('/')) && !existsSync(resolve(target.dataDirectory, path));
+  const missing = Object.values(files).filter(isMissing);
+  if (missing.length === 0) return { ...settings, ...differingFrom(own, { ssl: 'on', ...files }) };
+  if (!isRequired) return { ...settings, ssl: 'off' };
+  throw refused(`the nodes connect with TLS, and this host lacks ${missing.join(' and ')}`, [
+    `Put a certificate and its key there, for the user ${owner.name}, or name others with --set ssl_cert_file=FILE --set ssl_key_file=FILE.`,
+  ]);
+}

@@ -1,0 +1,137 @@
+/** `pgkeeper join`: logs in to the cluster, finds its master, and reads what the new node takes over. */
+import { isatty } from 'node:tty';
+import { isUri, keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
+import { targetOf } from '../../../postgres/connect.js';
+import { passwordIn, resolveKeywords, typedConninfo } from '../../../postgres/connection-parameters.js';
+import { fileSettingNameSql } from '../../../postgres/file-settings.js';
+import { ConnectionFailure, connect, type Session, withSession } from '../../connection/session.js';
+import { refused } from '../clone/target.js';
+import { type HbaRule, readRules } from './hba-rules.js';
+import type { SetupOptions } from './options.js';
+import { askPassword, givenPassword, workerRole } from './password.js';
+
+export interface JoinOptions extends SetupOptions {
+  readonly from: string;
+  readonly force?: boolean;
+}
+
+export interface RegisteredNode {
+  readonly name: string;
+  readonly conninfo: string;
+  readonly is_master: boolean;
+}
+
+export interface FileSetting {
+  readonly name: string;
+  readonly value: string;
+  readonly file: string;
+}
+
+export interface JoinSource {
+  /** A session of the workers' role on the master. Its conninfo has the password. */
+  readonly session: Session;
+  readonly master: RegisteredNode;
+  readonly nodes: readonly RegisteredNode[];
+  readonly role: string;
+  /** Undefined if the role logs in without one. */
+  readonly password: string | undefined;
+  /** The lines of the master's configuration files, in the order of reading. */
+  readonly settings: readonly FileSetting[];
+  readonly rules: readonly HbaRule[];
+  readonly standbyNames: string;
+}
+
+/** Completes --from, which may be a bare HOST or HOST:PORT, with the role and database that `init` uses. */
+export function sourceConninfo(from: string): string {
+  const given = typedConninfo(isUri(from) || from.includes('=') ? from : `postgresql://${from}`);
+  return withKeywords(given, {
+    user: keywordOf(given, 'user') ?? workerRole,
+    dbname: keywordOf(given, 'dbname') ?? 'postgres',
+  });
+}
+
+export function withPassword(conninfo: string, password: string | undefined): string {
+  return password === undefined ? conninfo : withKeywords(conninfo, { password });
+}
+
+/** `stored` is the password that an earlier run left on this host. */
+async function logIn(options: JoinOptions, stored: string | undefined): Promise<Session> {
+  const from = sourceConninfo(options.from);
+  const { user } = targetOf(from);
+  const password = (await givenPassword(options, user)) ?? passwordIn(resolveKeywords(from)) ?? stored;
+  try {
+    return await connect(withPassword(from, password));
+  } catch (error) {
+    if (!(error instanceof ConnectionFailure) || error.kind !== 'auth') throw error;
+    if (password === undefined && options.password !== false && isatty(0))
+      return connect(withPassword(from, await askPassword(user)));
+    throw new ConnectionFailure(error.kind, error.message, [
+      /pg_hba/.test(error.message)
+        ? 'If this host is outside the network that was given to init, add lines for it to pg_hba.conf on every node.'
+        : 'Copy the password file that init named to this host, and give it with --password-file.',
+    ]);
+  }
+}
+
+async function registeredNodes({ client }: Session): Promise<readonly RegisteredNode[]> {
+  const sql = 'select name, conninfo, is_master from pgkeeper.node_info order by seqno';
+  const { rows } = await client.query<RegisteredNode>(sql).catch((error: { readonly code?: string }) => {
+    if (['42P01', '3F000', '42501'].includes(error.code ?? '')) return { rows: [] };
+    throw error;
+  });
+  return rows;
+}
+
+/** The caller ends the session. */
+export async function openSource(options: JoinOptions, stored: string | undefined): Promise<JoinSource> {
+  const first = await logIn(options, stored);
+  const nodes = await registeredNodes(first).finally(() => first.client.end());
+  const master = nodes.find(({ is_master }) => is_master);
+  if (master === undefined)
+    throw refused(`that server has no registry in the database ${targetOf(first.conninfo).database}`, [
+      'Run pgkeeper init on the master first. It prints the command for this host.',
+    ]);
+  const role = targetOf(master.conninfo).user;
+  if (role !== targetOf(first.conninfo).user && keywordOf(master.conninfo, 'password') === undefined)
+    throw refused(`the nodes connect as the role ${role}`, [
+      `Put user=${role} into --from, and give its password.`,
+    ]);
+  const password = keywordOf(master.conninfo, 'password') ?? keywordOf(first.conninfo, 'password');
+  const session = await connect(withPassword(master.conninfo, password));
+  try {
+    return { session, master, nodes, role, password, ...(await masterConfiguration(session, master)) };
+  } catch (error) {
+    await session.client.end();
+    throw error;
+  }
+}
+
+async function masterConfiguration(
+  { client }: Session,
+  master: RegisteredNode,
+): Promise<Pick<JoinSource, 'settings' | 'rules' | 'standbyNames'>> {
+  const { rows } = await client.query<{ standby: boolean; names: string; settings: FileSetting[] | null }>(
+    `select pg_is_in_recovery() as standby, current_setting('synchronous_standby_names') as names,
+      (select json_agg(json_build_object('name', ${fileSettingNameSql}, 'value', setting, 'file', sourcefile) order by seqno)
+        from pg_file_settings where name is not null) as settings`,
+  );
+  if (rows[0]?.standby !== false)
+    throw refused(`the cluster has no master: ${master.name} is a standby now`, [
+      'pgkeeper explain shows why. Join when there is a master again.',
+    ]);
+  return { settings: rows[0].settings ?? [], rules: await readRules(client), standbyNames: rows[0].names };
+}
+
+/** Runs `work` on the present master, which may have changed during a long copy. */
+export async function onPresentMaster<T>(
+  source: JoinSource,
+  work: (session: Session) => Promise<T>,
+): Promise<T> {
+  const writable = (node: RegisteredNode): string =>
+    withKeywords(withPassword(node.conninfo, source.password), { target_session_attrs: 'primary' });
+  for (const node of [source.master, ...source.nodes.filter((one) => one !== source.master)]) {
+    const session = await connect(writable(node)).catch(() => null);
+    if (session !== null) return work(session).finally(() => session.client.end().catch(() => undefined));
+  }
+  return withSession(writable(source.master), work);
+}

@@ -1,0 +1,244 @@
+/** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { withKeywords } from '../../../core/formats/conninfo.js';
+import { targetOf } from '../../../postgres/connect.js';
+import { KeptSession } from '../../../postgres/kept-session.js';
+import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
+import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
+import type { Session } from '../../connection/session.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { formatBytes, printJson, say } from '../../terminal/output.js';
+import { whileItGetsOn } from '../../terminal/patience.js';
+import { CopyDisplay } from '../clone/copy-display.js';
+import { KeptWal } from '../clone/kept-wal.js';
+import { copyStandby } from '../clone/standby-copy.js';
+import { replayOf, streamOn } from '../clone/streaming.js';
+import { refused } from '../clone/target.js';
+import { agrees } from '../../terminal/confirmation.js';
+import { call, waitForVote } from '../nodes.js';
+import { withRulesOf } from './hba-rules.js';
+import { type PreparedJoin, prepareJoin } from './join-preparation.js';
+import { type JoinOptions, onPresentMaster } from './join-source.js';
+import {
+  directoryAt,
+  hbaFileOf,
+  isRunning,
+  refuseRestartWithoutConsent,
+  reloadServer,
+  restartServer,
+  startServer, stopServer } from './local-server.js';
+import { backupEnding, editFile } from './marked-block.js';
+import { makeDataDirectory } from './new-server.js';
+import { storePassword } from './password.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
+import { makeSocketFolder, writeSettings } from './server-settings.js';
+import { installServices, startWorker } from './services.js';
+
+interface Outcome {
+  voting: boolean;
+  voters: number;
+  synchronous: string;
+  /** Keeps the WAL on the master from the start of the copy until the standby streams. */
+  keptWal: KeptWal | null;
+}
+
+export async function runJoin(options: JoinOptions): Promise<ExitCode> {
+  const ready = await prepareJoin(options);
+  const { dataDirectory } = ready.server;
+  const outcome: Outcome = { voting: false, voters: 0, synchronous: '', keptWal: null };
+  const steps = [...serverSteps(ready, options, outcome), ...registrySteps(ready, options, outcome)];
+  const what = ready.copies ? `a copy of ${ready.source.master.name}` : 'the standby';
+  showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, steps, ready.notes);
+  if (options.dryRun !== true) {
+    if (ready.replacesUnused && options.force !== true && !(await agrees('Replace that server?')))
+ throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, ['Add --force to replace it.']);
+ if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
+    await runSteps(steps).finally(() => outcome.keptWal?.end());
+  }
+  if (options.json === true)
+    printJson({
+      node: options.name,
+      dataDirectory,
+      conninfo: withKeywords(ready.conninfo, { password: null }),
+      copied: ready.copies,
+      voting: outcome.voting,
+      plan: steps.map(({ text }) => text),
+      dryRun: options.dryRun === true,
+    });
+  if (options.dryRun === true) say(dryRunEnd);
+  else report(ready, options, outcome);
+  return exitCodes.done;
+}
+
+function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
+  const { source, server, owner, passfile, copies, origin, settings } = ready;
+  const { dataDirectory, services } = server;
+  const { password } = source;
+  const steps: Step[] = [];
+ if (ready.replacesUnused) steps.push({ text: `stop the unused server in ${dataDirectory}; its data will be moved aside`, run: async () => void (await stopServer(server)) });
+  if (passfile !== null && password !== undefined)
+    steps.push({
+      text: `keep the password of ${source.role} in ${passfile}`,
+      run: () => storePassword(owner, passfile, source.role, password),
+    });
+  const configuration = `the master's settings and the rules of its pg_hba.conf (copies: *${backupEnding})`;
+  if (copies)
+    steps.push({
+      text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'}), and take over ${configuration}`,
+      run: () => copy(ready, options, outcome),
+    });
+  else
+    steps.push({
+      text: `stream from ${source.master.name} as ${options.name}, and take over ${configuration}`,
+      run: () => {
+        const directory = directoryAt(options.dataDirectory);
+        configure(ready, options, dataDirectory, directory.configFile, hbaFileOf(directory));
+      },
+    });
+  if (services !== null)
+    steps.push({
+      text: `install ${[...services.files.keys()].join(' and ')}`,
+      run: () => installServices(services),
+    });
+  if (ready.needsRestart)
+    steps.push({ text: 'restart the server, for listen_addresses', run: () => restartServer(server) });
+  else if (!copies && isRunning(dataDirectory))
+    steps.push({ text: 'reload the server', run: () => reloadServer(dataDirectory) });
+  else
+    steps.push({
+      text: 'start the server',
+      run: () => {
+        makeSocketFolder(owner, settings);
+        return startServer(server);
+      },
+    });
+  return steps;
+}
+
+async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): Promise<void> {
+  const { origin, target, server, owner } = ready;
+  const { dataDirectory, configFile } = target;
+  makeDataDirectory(owner, dataDirectory);
+  await claimDataDirectory(dataDirectory);
+  outcome.keptWal = await KeptWal.on(origin.conninfo, dataDirectory);
+  const configureCopy = (folder: string): void => {
+    const file = configFile ?? join(folder, 'postgresql.conf');
+    // A master with Debian's layout has no configuration in its data directory.
+    const identFile = join(folder, 'pg_ident.conf');
+    if (configFile === null && !existsSync(identFile)) replaceFile(identFile, '');
+    const contents = { entries: configFile === null ? [] : target.entries, problems: [] };
+    configure(ready, options, folder, file, hbaFileOf({ path: folder, configFile: file, contents }));
+  };
+  const plan = { checkpoint: 'fast', slot: null, rateLimit: null, tablespaces: [], settings: {} } as const;
+  const { name } = options;
+  // The old configuration of a replaced node is not kept: the plan was made for the master's.
+  const place = { ...target, systemIdentifier: null };
+  const request = { ...plan, name, binDirectory: server.binDirectory, configure: configureCopy };
+  const { old } = await copyStandby(origin, place, request, new CopyDisplay());
+  if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
+  releaseDataDirectory(dataDirectory);
+}
+
+function configure(
+  ready: PreparedJoin,
+  { name }: JoinOptions,
+  folder: string,
+  configFile: string,
+  hbaFile: string,
+): void {
+  const { source, settings, copies, isRegistered } = ready;
+  // A registered node's primary_conninfo and rules are its worker's and its operator's.
+  const isNew = copies || !isRegistered;
+  if (isNew) editFile(hbaFile, (text) => withRulesOf(source.rules, source.role, text));
+  writeSettings(configFile, folder, settings);
+  if (!isNew) return;
+  const upstream = withKeywords(source.master.conninfo, { dbname: null, application_name: name });
+  changeConfiguration(join(folder, 'postgresql.auto.conf'), { primary_conninfo: upstream });
+}
+
+function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
+  const { source, server, conninfo } = ready;
+  const { services } = server;
+  const { name } = options;
+  const { host, port } = targetOf(conninfo);
+  const register = async ({ client }: Session): Promise<void> => {
+    const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
+    if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+  };
+  const isMaster = source.master.name === name;
+  return [
+    ...(isMaster ? [] : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name) }]),
+    ...(services === null ? [] : [{ text: `start ${services.worker}`, run: () => startWorker(services) }]),
+    { text: `register ${name} at ${host}:${port}`, run: () => onPresentMaster(source, register) },
+    {
+      text: 'wait for its vote',
+      run: () => onPresentMaster(source, (session) => untilItCounts(session, ready, name, outcome)),
+    },
+  ];
+}
+
+async function untilItStreams({ origin, server }: PreparedJoin, name: string): Promise<void> {
+  const session = new KeptSession('pgkeeper');
+  const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
+  const stream = await whileItGetsOn(patience, 100, () => streamOn(session, origin.conninfo, name));
+  session.end();
+  if (stream === null)
+    throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream`, [
+      'Its server log says why.',
+    ]);
+}
+
+const membersSql = `select jsonb_array_length(voters) as voters, sync_needed as needed,
+  coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto,
+  to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
+
+interface Members {
+  readonly voters: number;
+  readonly needed: number;
+  readonly auto: string;
+  readonly members: readonly string[];
+}
+
+/** The master's worker first gives the node a vote, and then makes commits wait for it. */
+async function untilItCounts(
+  { client }: Session,
+  { server }: PreparedJoin,
+  name: string,
+  outcome: Outcome,
+): Promise<void> {
+  const waited = await waitForVote(client, name, true, server.timeoutMs);
+  if (waited === 'timeout')
+    throw new CommandFailure(exitCodes.timeout, `${name} is registered, but has no vote yet`, [
+      'pgkeeper status shows why.',
+    ]);
+  outcome.voting = waited === 'done';
+  const read = async (): Promise<Members> => (await client.query(membersSql)).rows[0] as Members;
+  const isSettled = ({ auto, members }: Members): boolean => auto !== 'on' || members.includes(name);
+  const patience = { progress: () => '', timeoutMs: outcome.voting ? syncBoundMs : 0 };
+  await whileItGetsOn(patience, 100, async () => isSettled(await read()) || null);
+  const { voters, needed, members } = await read();
+  outcome.voters = voters;
+  outcome.synchronous = needed > 0 ? `every commit is on at least ${needed} of ${members.join(', ')}` : '';
+}
+
+/** The worker reads the desired synchronous_standby_names every 5 s. */
+const syncBoundMs = 15_000;
+
+function report(
+  { server }: PreparedJoin,
+  { name }: JoinOptions,
+  { voting, voters, synchronous }: Outcome,
+): void {
+  if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
+  else say(`\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`);
+  if (server.services === null)
+    say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+  if (voters === 2)
+    say(
+      'Two nodes have no majority when one is lost. Join a third, or let any other PostgreSQL server vote as a witness:\n' +
+        '  pgkeeper add-witness NAME CONNINFO     (docs/witness.md)',
+    );
+  else if (voting) say('Next: pgkeeper check, and pgkeeper uri for your clients.');
+}

@@ -1,0 +1,99 @@
+/** Starts, restarts and reloads the local server for `init`, `join` and `uninstall`. */
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { lastValue } from '../../../process/configuration-file.js';
+import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
+import { learnLogFile, runningPostmaster } from '../../../process/log-file.js';
+import { serverProcesses } from '../../../process/processes.js';
+import { createServerControl, type ServerControl } from '../../../process/server-control.js';
+import { textOf } from '../../../process/text-of.js';
+import { agrees } from '../../terminal/confirmation.js';
+import { whileItGetsOn } from '../../terminal/patience.js';
+import { replayOf } from '../clone/streaming.js';
+import { refused } from '../clone/target.js';
+import type { SetupOptions } from './options.js';
+import { runningUnit, type Services, systemctl } from './services.js';
+
+const stopBoundMs = 3_600_000;
+
+export interface LocalServer {
+  readonly dataDirectory: string;
+  readonly binDirectory: string;
+  readonly services: Services | null;
+  readonly timeoutMs: number;
+}
+
+export function directoryAt(path: string): DataDirectory {
+  const directory = readDataDirectory(path);
+  if (typeof directory === 'string') throw refused(directory);
+  return directory;
+}
+
+export function hbaFileOf({ configFile, contents }: DataDirectory): string {
+  return resolve(configFile, '..', lastValue(contents.entries, 'hba_file') ?? 'pg_hba.conf');
+}
+
+export const isRunning = (dataDirectory: string): boolean => existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
+
+export const isStandby = (dataDirectory: string): boolean =>
+  existsSync(join(dataDirectory, 'standby.signal'));
+
+/** The folder of the program with which the server was last started. */
+export function lastBinDirectory(dataDirectory: string): string | undefined {
+  return /^(\/.*?)\/postgres(?: "|$)/m.exec(textOf(join(dataDirectory, 'postmaster.opts')))?.[1];
+}
+
+function controlOf({ dataDirectory, binDirectory }: LocalServer): ServerControl {
+  const { entries } = directoryAt(dataDirectory).contents;
+  return createServerControl({
+    dataDirectory: () => dataDirectory,
+    binDirectory: () => binDirectory,
+    startCommand: () => lastValue(entries, 'pg_keeper.start_command') ?? '',
+    stopCommand: () => lastValue(entries, 'pg_keeper.stop_command') ?? '',
+  });
+}
+
+/** Starts the server in its unit if it has one, so that it does not end with the operator's login. */
+export async function startServer(
+  server: LocalServer,
+  unit = server.services?.server ?? null,
+): Promise<void> {
+  const { dataDirectory, timeoutMs } = server;
+  if (isRunning(dataDirectory)) return;
+  if (unit !== null) await systemctl('restart', unit);
+  else await controlOf(server).start(timeoutMs, isStandby(dataDirectory) ? 'standby' : 'master');
+  const patience = { progress: () => replayOf(dataDirectory), timeoutMs };
+  const isReady = async (): Promise<true | null> =>
+    /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid'))) || null;
+  if ((await whileItGetsOn(patience, 50, isReady)) === null)
+    throw new Error('the server does not accept connections; its log says why');
+}
+
+/** Returns the unit in which the server ran, if any. */
+export async function stopServer(server: LocalServer): Promise<string | null> {
+  const unit = await runningUnit(server.dataDirectory);
+  await learnLogFile(server.dataDirectory);
+  if (unit !== null) await systemctl('stop', unit);
+  await controlOf(server).stop('fast', stopBoundMs);
+  return unit;
+}
+
+export async function restartServer(server: LocalServer): Promise<void> {
+  await startServer(server, (await stopServer(server)) ?? server.services?.server ?? null);
+}
+
+export async function reloadServer(dataDirectory: string): Promise<void> {
+  const postmaster = await runningPostmaster(dataDirectory);
+  if (postmaster === null) throw new Error(`the server in ${dataDirectory} does not run`);
+  process.kill(Number(postmaster.pid), 'SIGHUP');
+  // The postmaster reads the files before it accepts its next connection, but only once it has the signal.
+  await new Promise((done) => setTimeout(done, 200));
+}
+
+/** A restart ends the sessions of clients, so it needs --restart or a yes on the terminal. */
+export async function refuseRestartWithoutConsent(options: SetupOptions, why: string): Promise<void> {
+  if (options.restart === true || (await agrees('Restart the server now? Its sessions will end.'))) return;
+  throw refused(`the server must be restarted, for ${why}; nothing was changed`, [
+    'Run this again with --restart, at a time when the sessions of its clients may end.',
+  ]);
+}

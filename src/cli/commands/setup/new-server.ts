@@ -1,0 +1,56 @@
+/**
+ * Makes a server in an empty directory. initdb works in a subfolder, whose contents are moved up when they
+ * are complete. An interruption therefore leaves nothing that looks like a data directory, and the directory
+ * may be a mount point.
+ */
+import { chmodSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { endOrphans } from '../../../process/copy/unfinished-data.js';
+import { describeFailure, runProgram } from '../../../process/run-command.js';
+import { giveTo, makeFolderFor, type ServerOwner } from './owner.js';
+
+const building = 'pgkeeper-initdb';
+const built = 'pgkeeper-initdb-done';
+const initdbBoundMs = 600_000;
+
+/** True if the directory has nothing but what an interrupted initdb left. */
+export function isVacant(dataDirectory: string): boolean {
+  const names = existsSync(dataDirectory) ? readdirSync(dataDirectory) : [];
+  return names.every((name) => name === 'lost+found' || name === building);
+}
+
+export function makeDataDirectory(owner: ServerOwner, dataDirectory: string): void {
+  makeFolderFor(owner, dataDirectory);
+  giveTo(owner, dataDirectory);
+  chmodSync(dataDirectory, 0o700);
+}
+
+export async function createServer(
+  owner: ServerOwner,
+  dataDirectory: string,
+  binDirectory: string,
+  configure: (folder: string) => void,
+): Promise<void> {
+  const folder = join(dataDirectory, building);
+  makeDataDirectory(owner, dataDirectory);
+  endOrphans(folder);
+  rmSync(folder, { recursive: true, force: true });
+  // In the C locale, initdb would choose SQL_ASCII.
+  const locale = process.env['LC_ALL'] || process.env['LC_CTYPE'] || process.env['LANG'] || 'C';
+  const encoding = locale === 'C' || locale === 'POSIX' ? ['--encoding=UTF8'] : [];
+  const args = ['-D', folder, '--data-checksums', '--auth=reject', '--no-instructions', ...encoding];
+  const options = { deadlineMs: initdbBoundMs, asOwnerOf: dataDirectory };
+  const result = await runProgram(join(binDirectory, 'initdb'), args, options);
+  if (!result.ok) throw new Error(describeFailure('initdb', result, initdbBoundMs));
+  configure(folder);
+  renameSync(folder, join(dataDirectory, built));
+  finishNewServer(dataDirectory);
+}
+
+/** Moves a complete server into place. Does nothing if there is none. */
+export function finishNewServer(dataDirectory: string): void {
+  const folder = join(dataDirectory, built);
+  if (!existsSync(folder)) return;
+  for (const name of readdirSync(folder)) renameSync(join(folder, name), join(dataDirectory, name));
+  rmSync(folder, { recursive: true });
+}

@@ -1,0 +1,92 @@
+/**
+ * The password of the workers' role. Each host keeps it in a password file of libpq, which the conninfos
+ * name. It is therefore in no table, command line or statement. Each cluster has its own file, because the
+ * one line in it must match every node.
+ */
+import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
+import { readFileSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { passwordFromFile } from '../../../postgres/passfile.js';
+import { replaceFile } from '../../../process/configuration-change.js';
+import { textOf } from '../../../process/text-of.js';
+import { messageOf } from '../../../text/error-text.js';
+import { promptForPassword } from '../../terminal/password-prompt.js';
+import { type SetupOptions, wrongUsage } from './options.js';
+import { giveTo, isRoot, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
+
+export const workerRole = 'pgkeeper';
+const longestPassword = 1000;
+const largestFile = 64 * 1024;
+
+export function generatePassword(): string {
+  return randomBytes(24).toString('base64url');
+}
+
+/** A folder that outlives rewinds and copies of the data directory. */
+export function privateFolder(owner: ServerOwner, dataDirectory: string): string {
+  if (owner.home !== '' && mayWrite(owner, owner.home)) return join(owner.home, '.pgkeeper');
+  return isRoot() ? '/var/lib/pgkeeper' : join(dirname(dataDirectory), '.pgkeeper');
+}
+
+export function newPassfile(owner: ServerOwner, dataDirectory: string): string {
+  return join(privateFolder(owner, dataDirectory), `${randomBytes(4).toString('hex')}.pgpass`);
+}
+
+/** The password from --password-file or -W. Null without either. */
+export async function givenPassword(options: SetupOptions, role: string): Promise<string | null> {
+  const { passwordFile, password } = options;
+  if (passwordFile !== undefined) return checked(passwordIn(passwordFile), `--password-file ${passwordFile}`);
+  return password === true ? askPassword(role) : null;
+}
+
+export async function askPassword(role: string): Promise<string> {
+  return checked(await promptForPassword(`Password for user ${role}: `), 'the prompt');
+}
+
+/** The first line of the file. That may also be the line of the password file that `init` wrote. */
+function passwordIn(file: string): string {
+  try {
+    const stats = statSync(file);
+    if (stats.isCharacterDevice() || stats.size > largestFile) throw new Error('it is no small text file');
+    const text = readFileSync(file, 'utf8').replace(/^\ufeff/, '');
+    const [line = ''] = text.split(/\r?\n/);
+    return /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
+  } catch (error) {
+    throw wrongUsage(`--password-file ${file} cannot be read: ${messageOf(error)}`);
+  }
+}
+
+function checked(password: string, source: string): string {
+  if (password === '') throw wrongUsage(`${source} gave an empty password`);
+  if (password.length > longestPassword || /[\p{Cc}\ufffd]/u.test(password))
+    throw wrongUsage(
+      `${source}: a password must be UTF-8 text of at most ${longestPassword} characters, without control characters`,
+    );
+  return password;
+}
+
+export function storedPassword(passfile: string, user: string): string | undefined {
+  return passwordFromFile(passfile, { host: '', calledHost: '', port: 0, database: '', user });
+}
+
+/** Adds the role's line to a password file, or replaces it. Other lines stay. */
+export function storePassword(owner: ServerOwner, passfile: string, role: string, password: string): void {
+  if (storedPassword(passfile, role) === password) return;
+  const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
+  const start = `*:*:*:${escaped(role)}:`;
+  const others = textOf(passfile)
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith(start));
+  makeFolderFor(owner, dirname(passfile));
+  replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`);
+  giveTo(owner, passfile);
+}
+
+/** What pg_authid stores (RFC 5803). The server accepts it in place of the password, which is then not logged. */
+export function scramVerifier(password: string): string {
+  const [salt, iterations] = [randomBytes(16), 4096];
+  const salted = pbkdf2Sync(password.normalize('NFKC'), salt, iterations, 32, 'sha256');
+  const keyFor = (side: string): Buffer => createHmac('sha256', salted).update(`${side} Key`).digest();
+  const stored = createHash('sha256').update(keyFor('Client')).digest('base64');
+  return `SCRAM-SHA-256$${iterations}:${salt.toString('base64')}$${stored}:${keyFor('Server').toString('base64')}`;
+}

@@ -1,0 +1,130 @@
+/** The block that `init` and `join` write at the end of postgresql.conf. */
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { formatConninfo } from '../../../core/formats/conninfo.js';
+import { quoteSetting } from '../../../process/configuration-change.js';
+import { parseLine } from '../../../process/configuration-file.js';
+import { runProgram } from '../../../process/run-command.js';
+import { textOf } from '../../../process/text-of.js';
+import { judge } from '../../../settings/check.js';
+import { entriesOfFile, mergeEntries } from '../../../settings/sources.js';
+import { blockIn, editFile, fileText, withBlock } from './marked-block.js';
+import { type SettingValues, wrongUsage } from './options.js';
+import { giveTo, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
+import { privateFolder } from './password.js';
+
+/** pgkeeper's choices for settings that are still at PostgreSQL's default. */
+export const betterDefaults: SettingValues = {
+  // Standbys reconnect sooner after a restart of the master.
+  wal_retrieve_retry_interval: '500ms',
+  // A node that is down must not fill the disks of the others.
+  max_slot_wal_keep_size: '10GB',
+};
+
+/** A server that no package manages keeps one log file for each day of the week. */
+export const weeklyLog: SettingValues = {
+  logging_collector: 'on',
+  log_filename: 'postgresql-%a.log',
+  log_truncate_on_rotation: 'on',
+};
+
+/** The worker adds the socket and the port of its data directory. */
+export function workerConninfo(user: string, dbname: string, passfile: string | undefined): string {
+  return formatConninfo(
+    new Map(Object.entries({ user, dbname, ...(passfile === undefined ? {} : { passfile }) })),
+  );
+}
+
+/** The usual folder of the socket, unless the owner cannot write there or another server has the name. */
+export function socketFolder(owner: ServerOwner, dataDirectory: string, name: string, port: number): string {
+  const isTaken = (folder: string): boolean => {
+    const lock = join(folder, `.s.PGSQL.${port}.lock`);
+    return existsSync(lock) && existsSync(`/proc/${textOf(lock).split('\n')[0]}`);
+  };
+  const usual = ['/var/run/postgresql', '/tmp'].find((one) => mayWrite(owner, one) && !isTaken(one));
+  return (
+    usual ?? join(privateFolder(owner, dataDirectory), `socket-${name.replace(/\W/g, '_').slice(0, 30)}`)
+  );
+}
+
+/** The settings in the block of an earlier run. Null if the file has no block. */
+export function settingsInBlock(configFile: string): SettingValues | null {
+  const entries = blockIn(fileText(configFile))?.flatMap((line) => parseLine(line) ?? []);
+  return entries === undefined ? null : Object.fromEntries(entries.map(({ name, value }) => [name, value]));
+}
+
+const linesOf = (settings: SettingValues): readonly string[] =>
+  Object.entries(settings).map(([name, value]) => `${name} = ${quoteSetting(value)}`);
+
+/** In postgresql.auto.conf, these belong to the worker. */
+export const workersOverrides: readonly string[] = [
+  'synchronous_standby_names',
+  'wal_retrieve_retry_interval',
+];
+
+/** Also removes these settings from postgresql.auto.conf, where they would win. */
+export function writeSettings(configFile: string, dataDirectory: string, settings: SettingValues): void {
+  editFile(configFile, (text) => withBlock(text, linesOf(settings), 'bottom'));
+  removeFromAutoConf(
+    dataDirectory,
+    (name) => Object.hasOwn(settings, name) && !workersOverrides.includes(name),
+  );
+}
+
+export function removeFromAutoConf(dataDirectory: string, isRemoved: (name: string) => boolean): void {
+  editFile(join(dataDirectory, 'postgresql.auto.conf'), (text) =>
+    text
+      .split('\n')
+      .filter((line) => !isRemoved(parseLine(line)?.name ?? ''))
+      .join('\n'),
+  );
+}
+
+/** Refuses settings with which the worker or the server would not start. */
+export async function refuseBadSettings(
+  settings: SettingValues,
+  owner: ServerOwner,
+  binDirectory: string,
+): Promise<void> {
+  const lines = Object.entries(settings).map(([name, value], i) => ({
+    name,
+    value,
+    path: 'the new block',
+    line: i + 1,
+  }));
+  const { entries, unknown } = entriesOfFile(lines, 'server');
+  const { problems } = judge(mergeEntries([entries]), { ownConninfo: '', dataDirectory: null });
+  const all = [...unknown, ...problems, ...(await serverComplaints(settings, owner, binDirectory))];
+  if (all.length > 0) throw wrongUsage(`a setting is not valid: ${all.join('; ')}`);
+}
+
+/** `postgres -C` reads a configuration and validates each value, without a data directory. */
+async function serverComplaints(
+  settings: SettingValues,
+  owner: ServerOwner,
+  binDirectory: string,
+): Promise<readonly string[]> {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
+  try {
+    const file = join(folder, 'postgresql.conf');
+    writeFileSync(file, `${linesOf(settings).join('\n')}\n`);
+    for (const path of [folder, file]) giveTo(owner, path);
+    const options = { deadlineMs: 30_000, asOwnerOf: folder, readsAll: true };
+    const { ok, output } = await runProgram(
+      join(binDirectory, 'postgres'),
+      ['-D', folder, '-C', 'port'],
+      options,
+    );
+    const reasons = output.split('\n').filter((line) => !/contains errors|skipping missing/.test(line));
+    return ok ? [] : reasons.map((line) => line.replace(/^.*?[A-Z]+: {2}| in file ".*$/g, ''));
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Makes the folder that socketFolder chose, if that is a new one. */
+export function makeSocketFolder(owner: ServerOwner, settings: SettingValues): void {
+  const folder = settings['unix_socket_directories'] ?? '';
+  if (/^\/[^,]*$/.test(folder)) makeFolderFor(owner, folder);
+}

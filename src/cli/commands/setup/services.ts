@@ -1,0 +1,141 @@
+/** Installs and removes the systemd units of a node. */
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { runningPostmaster } from '../../../process/log-file.js';
+import { describeFailure, runProgram } from '../../../process/run-command.js';
+import { textOf } from '../../../process/text-of.js';
+import { shippedFile } from '../../terminal/version.js';
+import { debianUnit, unitInCgroup } from '../check/unit.js';
+import { refused } from '../clone/target.js';
+import { isRoot, type ServerOwner, succeedsAs } from './owner.js';
+import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, unitMark, workerUnit } from './unit-files.js';
+
+const unitFolder = '/etc/systemd/system';
+const systemctlBoundMs = 600_000;
+
+export async function systemctl(...args: readonly string[]): Promise<void> {
+  const result = await runProgram('systemctl', args, { deadlineMs: systemctlBoundMs, readsAll: true });
+  if (!result.ok) throw new Error(describeFailure(`systemctl ${args.join(' ')}`, result, systemctlBoundMs));
+}
+
+export function hasSystemd(): Promise<boolean> {
+  return systemctl('show', '--property=Version').then(
+    () => true,
+    () => false,
+  );
+}
+
+/** The PostgreSQL unit in which the server runs now, if there is one and this process may control it. */
+export async function runningUnit(dataDirectory: string): Promise<string | null> {
+  const postmaster = await runningPostmaster(dataDirectory);
+  const unit = postmaster === null ? null : unitInCgroup(textOf(`/proc/${postmaster.pid}/cgroup`));
+  return isRoot() && unit?.startsWith('postgresql') === true ? unit : null;
+}
+
+export interface Services {
+  readonly worker: string;
+  readonly server: string;
+  /** The contents of each file, by its path. */
+  readonly files: ReadonlyMap<string, string>;
+}
+
+type Server = Pick<UnitFacts, 'dataDirectory' | 'configFile' | 'binDirectory'>;
+
+const isMarked = (path: string, dataDirectory: string): boolean =>
+  textOf(path).startsWith(unitMark(dataDirectory));
+
+export async function planServices(server: Server, owner: ServerOwner, node: string): Promise<Services> {
+  const withoutUnit = 'With --no-service, no unit is installed, and you run pgkeeper worker -D DIR yourself.';
+  if (!(await hasSystemd())) throw refused('systemd does not run on this host', [withoutUnit]);
+  if (!isRoot())
+    throw refused("only root can install the worker's unit", ['Run this with sudo.', withoutUnit]);
+  const [runtime, script] = [process.execPath, realpathSync(process.argv[1] ?? '')];
+  if (!succeedsAs(owner, runtime, [script, '--version']))
+    throw refused(`the user ${owner.name} cannot run ${runtime} ${script}`, [
+      'Install pgkeeper from its package, or install it and Node.js where all users can read them.',
+    ]);
+  const { dataDirectory, configFile } = server;
+  const facts = { ...server, user: owner.name, gid: owner.gid, program: [runtime, script] };
+  // A second server on this host gets units with its node name.
+  const freeName = (stem: string): string => {
+    const names = [`${stem}.service`, `${stem}-${node.replace(/[^\w.-]/g, '_')}.service`];
+    const paths = names.map((name) => join(unitFolder, name));
+    const path = paths.find((one) => isMarked(one, dataDirectory)) ?? paths.find((one) => !existsSync(one));
+    if (path === undefined) throw refused(`${paths.join(' and ')} belong to other servers`, [withoutUnit]);
+    return basename(path);
+  };
+  const template = (name: string): string => readFileSync(shippedFile(`deploy/${name}`), 'utf8');
+  const [worker, own, debian] = [
+    freeName('pgkeeper'),
+    freeName('postgresql-pgkeeper'),
+    debianUnit(configFile),
+  ];
+  const unit = debian ?? (await runningUnit(dataDirectory)) ?? own;
+  const dropIn = join(unitFolder, `${unit}.d`, 'pgkeeper.conf');
+  const files = new Map([[join(unitFolder, worker), workerUnit(template('pgkeeper.service'), facts, unit)]]);
+  if (unit === own) files.set(join(unitFolder, own), serverUnit(facts));
+  else
+    files.set(
+      dropIn,
+      debian === null ? plainDropIn(facts) : debianDropIn(template('postgresql-unit.conf'), facts),
+    );
+  return { worker, server: unit, files };
+}
+
+export async function installServices({ files }: Services): Promise<void> {
+  for (const [path, text] of files) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text, { mode: 0o644 });
+  }
+  await systemctl('daemon-reload');
+  await systemctl('enable', ...[...files.keys()].map((path) => basename(path)).filter(isUnit));
+}
+
+const isUnit = (name: string): boolean => name.endsWith('.service');
+
+/** Also starts a new unit of a running server, so that it stops the server at shutdown. */
+export async function startWorker({ files }: Services): Promise<void> {
+  await systemctl('start', ...[...files.keys()].map((path) => basename(path)).filter(isUnit));
+}
+
+export interface InstalledServices {
+  readonly workers: readonly string[];
+  /** The files that `uninstall` removes. */
+  readonly files: readonly string[];
+  /** A unit that `init` or `join` wrote for the server. It stays, so that the server starts at boot. */
+  readonly server: string | null;
+}
+
+/** Also finds the files of a manual installation, by the data directory in /etc/pgkeeper.env. */
+export function installedServices(dataDirectory: string): InstalledServices {
+  const names = existsSync(unitFolder) ? readdirSync(unitFolder) : [];
+  const paths = names.map((name) => join(unitFolder, name, name.endsWith('.d') ? 'pgkeeper.conf' : ''));
+  const marked = paths
+    .filter((path) => isUnit(path) || path.endsWith('.conf'))
+    .filter((path) => isMarked(path, dataDirectory));
+  const server = marked.find((path) => basename(path).startsWith('postgresql')) ?? null;
+  const named = /^PGKEEPER_DATA_DIRECTORY="?([^"\n]*?)\/?"?$/m.exec(textOf('/etc/pgkeeper.env'))?.[1];
+  const manual = ['pgkeeper.service', 'postgresql@.service.d/pgkeeper.conf'].map((name) =>
+    join(unitFolder, name),
+  );
+  const hasOtherWorker = names.some((name) => /^pgkeeper[^@]+\.service$/.test(name));
+  const byHand =
+    named === dataDirectory ? ['/etc/pgkeeper.env', ...manual.slice(0, hasOtherWorker ? 1 : 2)] : [];
+  const files = [...new Set([...marked.filter((path) => path !== server), ...byHand.filter(existsSync)])];
+  return { workers: files.map((path) => basename(path)).filter(isUnit), files, server };
+}
+
+export async function removeServices({ workers, files, server }: InstalledServices): Promise<void> {
+  if (workers.length > 0) await systemctl('disable', '--now', ...workers);
+  for (const path of files) rmSync(path, { force: true });
+  if (server !== null) writeFileSync(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
+  await systemctl('daemon-reload');
+}

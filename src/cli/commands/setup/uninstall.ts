@@ -1,0 +1,151 @@
+/**
+ * `pgkeeper uninstall`: takes pgkeeper off one host and leaves working replication. The node leaves the
+ * cluster before its worker stops. In the other order, the guard would kill a master.
+ */
+import { rmSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { keywordOf } from '../../../core/formats/conninfo.js';
+import { lastValue } from '../../../process/configuration-file.js';
+import type { DataDirectory } from '../../../process/data-directory.js';
+import { dataPlaceOf } from '../../../process/data-directory.js';
+import { workerPid, workerRuns } from '../../../process/single-worker.js';
+import type { Session } from '../../connection/session.js';
+import { confirm } from '../../terminal/confirmation.js';
+import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { refused } from '../clone/target.js';
+import { timeoutOf } from '../nodes.js';
+import { leavingSteps, type Membership, readMembership, resetReplication, waitUntil } from './leaving.js';
+import { directoryAt, hbaFileOf, isRunning, reloadServer } from './local-server.js';
+import { editFile, withoutBlock } from './marked-block.js';
+import { isRoot, ownerFor } from './owner.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
+import { removeFromAutoConf } from './server-settings.js';
+import { type InstalledServices, installedServices, removeServices } from './services.js';
+import { type Login, withSuperuser } from './superuser.js';
+
+export interface UninstallOptions {
+  readonly dataDirectory: string;
+  readonly username?: string;
+  readonly dbname?: string;
+  readonly yes?: boolean;
+  readonly timeout: string;
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+const workerFiles = ['guard', 'probe', 'stderr', 'boot', 'nodes', 'handover'].map((one) => `pgkeeper.${one}`);
+
+export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  const owner = ownerFor(dataPlaceOf(resolve(options.dataDirectory)));
+  const directory = directoryAt(options.dataDirectory);
+  if (!isRunning(directory.path))
+    throw refused(`the server in ${directory.path} does not run`, [
+      'Start it first. To remove a node that is gone for good, run pgkeeper del-node on another one.',
+    ]);
+  const services = installedServices(directory.path);
+  if (services.files.length > 0 && !isRoot())
+    throw refused("only root can remove the worker's unit", ['Run this with sudo.']);
+  const configured = keywordOf(lastValue(directory.contents.entries, 'pg_keeper.conninfo') ?? '', 'dbname');
+  const login = { owner, username: options.username, dbname: options.dbname ?? configured };
+  return withRegistrySession(directory, login, async (session) => {
+    const membership = await readMembership(session);
+    const steps = [
+      ...(await leavingSteps({ session, membership, owner, directory, timeoutMs })),
+      ...localSteps(session, membership, directory, services, timeoutMs),
+    ];
+    const endsCluster = !membership.isStandby && membership.others.length > 0;
+    const notes = endsCluster ? [clusterNote(membership)] : [];
+    showPlan(`Plan for the server in ${directory.path}:`, steps, notes);
+    if (options.dryRun !== true) {
+      if (endsCluster && options.yes !== true && process.stdin.isTTY) await confirm(membership.name);
+      await runSteps(steps);
+    }
+    if (options.json === true)
+      printJson({
+        dataDirectory: directory.path,
+        plan: steps.map(({ text }) => text),
+        dryRun: options.dryRun === true,
+      });
+    say(options.dryRun === true ? dryRunEnd : await endText(session, membership));
+    return exitCodes.done;
+  });
+}
+
+/** Without -d or a configured database, the registry is in the database to which the worker is connected. */
+async function withRegistrySession<T>(
+  directory: DataDirectory,
+  login: Omit<Login, 'dbname'> & { readonly dbname: string | undefined },
+  work: (session: Session) => Promise<T>,
+): Promise<T> {
+  const sql = "select datname from pg_stat_activity where application_name like 'pgk %' limit 1";
+  const ofWorker = async ({ client }: Session): Promise<string> =>
+    (await client.query(sql)).rows[0]?.datname ?? 'postgres';
+  const dbname = login.dbname ?? (await withSuperuser(directory, { ...login, dbname: 'postgres' }, ofWorker));
+  return withSuperuser(directory, { ...login, dbname }, work);
+}
+
+function clusterNote({ others }: Membership): string {
+  const names = others.map(({ name }) => name).join(', ');
+  return `this is the master, so automatic failover ends for ${names} too, and the events are deleted. To remove only this host, run pgkeeper switchover first`;
+}
+
+function localSteps(
+  session: Session,
+  membership: Membership,
+  directory: DataDirectory,
+  services: InstalledServices,
+  timeoutMs: number,
+): readonly Step[] {
+  const { path } = directory;
+  const stopWorker = async (): Promise<void> => {
+    if (services.files.length > 0) await removeServices(services);
+    const pid = workerPid(path);
+    if (pid !== null) process.kill(pid, 'SIGTERM');
+    await waitUntil('the worker has stopped', timeoutMs, async () => !(await workerRuns(path)));
+  };
+  const units = services.files.length > 0 ? `, and remove ${services.files.join(', ')}` : '';
+  return [
+    { text: `stop the worker${units}`, run: stopWorker },
+    {
+      text: "reset the worker's settings, and drop its replication slots",
+      run: () => resetReplication(session, membership, timeoutMs),
+    },
+    {
+      text: `remove the pg_keeper.* settings, and the worker's files in ${path}`,
+      run: () => removeTraces(directory),
+    },
+  ];
+}
+
+/** The other lines of the blocks stay, because replication needs the addresses and the rules. */
+async function removeTraces(directory: DataDirectory): Promise<void> {
+  const isOurs = (line: string): boolean => /^\s*pg_keeper\./i.test(line);
+  const files = directory.contents.entries.filter(({ name }) => isOurs(name)).map(({ path }) => path);
+  for (const file of new Set([directory.configFile, ...files]))
+    if (!file.endsWith('postgresql.auto.conf'))
+      editFile(file, (text) =>
+        withoutBlock(text, () => true)
+          .split('\n')
+          .filter((line) => !isOurs(line))
+          .join('\n'),
+      );
+  removeFromAutoConf(directory.path, isOurs);
+  editFile(hbaFileOf(directory), (text) => withoutBlock(text, (line) => !line.startsWith('local ')));
+  for (const name of workerFiles) rmSync(join(directory.path, name), { force: true });
+  await reloadServer(directory.path);
+}
+
+async function endText({ client }: Session, { isStandby }: Membership): Promise<string> {
+  const { rows } = await client.query<{ names: string }>(
+    "select current_setting('synchronous_standby_names') as names",
+  );
+  const names = rows[0]?.names ?? '';
+  const sync = names === '' ? 'Replication is asynchronous.' : `Commits wait for '${names}'.`;
+  return [
+    '\npgkeeper is off this server, which keeps running.',
+    isStandby ? 'It streams without a replication slot.' : sync,
+    "The standbys keep the workers' role and its password file for replication.",
+  ].join(' ');
+}

@@ -1,0 +1,96 @@
+/** The commands that put pgkeeper on a host and take it off again, with their options. */
+import type { Command } from 'commander';
+import { collected } from './standby-commands.js';
+import type { Finish } from './terminal/exit-codes.js';
+
+const directoryHelp = "data directory, or Debian's /etc/postgresql/VERSION/NAME";
+
+export function addSetup(program: Command, finish: Finish): void {
+  addInit(program, finish);
+  addJoin(program, finish);
+  addUninstall(program, finish);
+}
+
+function addNodeOptions(command: Command, defaultHost: string): Command {
+  return command
+    .requiredOption('-D, --data-directory <dir>', directoryHelp)
+    .requiredOption('--name <name>', 'name of this node')
+    .option(
+      '-h, --host <address>',
+      `address at which the other nodes reach this one (default: ${defaultHost})`,
+    )
+    .option('-p, --port <port>', 'port of a new server (default: the configured one, or 5432)')
+    .option('--password-file <file>', 'file with the password of the role pgkeeper')
+    .option('-W, --password', 'prompt for that password')
+    .option('-w, --no-password', 'never prompt for a password')
+    .option('--set <NAME=VALUE>', 'further setting for postgresql.conf; may be repeated', collected)
+    .option('--bin-directory <dir>', 'directory of the PostgreSQL programs (default: detected)')
+    .option('--restart', 'restart a running server, if a setting needs that, without asking')
+    .option('--no-service', 'install no systemd unit; run "pgkeeper worker -D DIR" yourself')
+    .option('--timeout <duration>', 'how long each step may go without progress', '60s')
+    .option('--dry-run', 'only check everything and show the plan')
+    .option('--json', 'print JSON');
+}
+
+function addInit(program: Command, finish: Finish): void {
+  const command = program
+    .command('init')
+    .summary('Create the first node of a cluster')
+    .description(
+      'Create the first node of a cluster, from an empty directory or from the running master whose ' +
+        'directory this is. Prints the command for the other hosts. Run it as root.',
+    );
+  addNodeOptions(command, "this host's only address")
+    .option(
+      '--network <cidr>',
+      'network of the nodes; may be repeated (default: that of the address)',
+      collected,
+    )
+    .option('--cluster <name>', 'name of the cluster')
+    .option('--async', 'do not switch synchronous replication on as standbys join')
+    .option('--passfile <file>', 'where every host keeps the password (default: in ~postgres/.pgkeeper)')
+    .option('-U, --username <user>', 'superuser of a running server (default: the owner of the directory)')
+    .option('-d, --dbname <database>', 'database for the registry', 'postgres')
+    .action(async (options) => {
+      const { runInit } = await import('./commands/setup/init.js');
+      finish(await runInit(options));
+    });
+}
+
+function addJoin(program: Command, finish: Finish): void {
+  const command = program
+    .command('join')
+    .summary('Add this host to a cluster')
+    .description(
+      'Add this host to a cluster. Copies the cluster into an empty directory, or adopts the standby ' +
+        'whose directory this is. Run it as root.',
+    )
+    .requiredOption('--from <conninfo>', 'any node of the cluster: its address, or a conninfo');
+  addNodeOptions(command, 'the one that the master sees')
+    .option('--force', "replace a stopped or unused server; its data is moved aside")
+    .action(async (options) => {
+      const { runJoin } = await import('./commands/setup/join.js');
+      finish(await runJoin(options));
+    });
+}
+
+function addUninstall(program: Command, finish: Finish): void {
+  program
+    .command('uninstall')
+    .summary('Take pgkeeper off this host')
+    .description(
+      'Take pgkeeper off this host. The server keeps running, and replication keeps working. On the ' +
+        'master, this ends automatic failover for the whole cluster. Run it as root.',
+    )
+    .requiredOption('-D, --data-directory <dir>', directoryHelp)
+    .option('-U, --username <user>', 'superuser of the server (default: the owner of the directory)')
+    .option('-d, --dbname <database>', "database of the registry (default: the worker's)")
+    .option('--yes', 'do not ask for confirmation')
+    .option('--timeout <duration>', 'how long each step may take', '60s')
+    .option('--dry-run', 'only check everything and show the plan')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runUninstall } = await import('./commands/setup/uninstall.js');
+      finish(await runUninstall(options));
+    });
+}

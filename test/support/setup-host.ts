@@ -1,0 +1,107 @@
+/** A host on which tests run `init`, `join` and `uninstall` as a user would, and which they can clean up. */
+import { spawn } from 'node:child_process';
+import { chownSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { withKeywords } from '../../src/core/formats/conninfo.js';
+import { connectingAs, ownerFor } from '../../src/cli/commands/setup/owner.js';
+import { openClient } from '../../src/postgres/connect.js';
+import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
+import { ownerOfServers } from '../../src/process/default-owner.js';
+import { findPostgres } from '../../src/process/find-postgres.js';
+import { endAllProcesses } from '../../src/process/processes.js';
+import { textOf } from '../../src/process/text-of.js';
+import { environment, type Outcome, program } from './command-line.js';
+import { guardsIn } from './guards.js';
+
+export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] || null);
+export const keepalive = `pg_keeper.keepalive_time=${process.env['PGKEEPER_TEST_KEEPALIVE_MS'] ?? 1000}ms`;
+
+export function setupFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-setup-'));
+  const owner = ownerOfServers();
+  if (owner !== null) chownSync(folder, owner.uid, owner.gid);
+  return folder;
+}
+
+export class SetupHost {
+  readonly name: string;
+  readonly data: string;
+  readonly #folder: string;
+  readonly #prefix: readonly string[];
+  #worker: ReturnType<typeof spawn> | null = null;
+
+  constructor(folder: string, name: string, namespace?: string) {
+    this.name = name;
+    this.data = join(folder, name);
+    this.#folder = folder;
+    this.#prefix = namespace === undefined ? [] : ['ip', 'netns', 'exec', namespace];
+  }
+
+  #spawn(args: readonly string[], stdio: Parameters<typeof spawn>[2]['stdio'], extra = {}) {
+    const [first = '', ...rest] = [...this.#prefix, process.execPath, program, ...args];
+    return spawn(first, rest, { env: environment(extra), stdio });
+  }
+
+  run(args: readonly string[], extra = {}): Promise<Outcome> {
+    const child = this.#spawn(args, ['ignore', 'pipe', 'pipe'], extra);
+    const text = { out: '', err: '' };
+    child.stdout?.on('data', (chunk) => (text.out += chunk));
+    child.stderr?.on('data', (chunk) => (text.err += chunk));
+    return new Promise((resolve) => child.on('close', (code) => resolve({ code, ...text })));
+  }
+
+  /** `init` or `join` for this host's directory, without a unit. */
+  setUp(command: 'init' | 'join', ...more: readonly string[]): Promise<Outcome> {
+    const own = ['-D', this.data, '--name', this.name, '--bin-directory', installation.binDirectory];
+    return this.run([command, ...own, '--no-service', ...more]);
+  }
+
+  startWorker(): void {
+    const log = openSync(join(this.#folder, `${this.name}.log`), 'a');
+    this.#worker = this.#spawn(['worker', '-D', this.data, '--log-format', 'text'], ['ignore', log, log]);
+  }
+
+  get workerRuns(): boolean {
+    return this.#worker?.exitCode === null && this.#worker.signalCode === null;
+  }
+
+  get workerLog(): string {
+    return textOf(join(this.#folder, `${this.name}.log`));
+  }
+
+  text(file: string): string {
+    return readFileSync(join(this.data, file), 'utf8');
+  }
+
+  /** Runs a statement as the superuser, through the socket. */
+  async query(sql: string, values: readonly unknown[] = []) {
+    const directory = readDataDirectory(this.data);
+    if (typeof directory === 'string') throw new Error(directory);
+    const owner = ownerFor(this.data);
+    const conninfo = withKeywords(localConninfo(directory), { user: owner.name, dbname: 'postgres' });
+    const options = { applicationName: 'test', connectTimeoutMs: 10_000 };
+    const client = await connectingAs(owner, () => openClient(conninfo, options));
+    try {
+      return (await client.query(sql, [...values])).rows;
+    } finally {
+      await client.end();
+    }
+  }
+
+  crash(): Promise<boolean> {
+    return endAllProcesses(this.data, 10_000);
+  }
+
+  async remove(): Promise<void> {
+    this.#worker?.kill('SIGKILL');
+    if (!existsSync(this.data)) return;
+    for (const pid of guardsIn(this.data)) process.kill(pid, 'SIGKILL');
+    const [pid, , , port, socket] = textOf(join(this.data, 'postmaster.pid')).split('\n');
+    // An immediate shutdown removes the shared memory and the socket.
+    if (existsSync(`/proc/${pid}/cwd`) && Number(pid) > 1) process.kill(Number(pid), 'SIGQUIT');
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    await this.crash();
+    for (const ending of socket ? ['', '.lock'] : []) rmSync(`${socket}/.s.PGSQL.${port}${ending}`, { force: true });
+  }
+}
