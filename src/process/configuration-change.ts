@@ -30,12 +30,12 @@ export function changeConfiguration(path: string, changes: Readonly<Record<strin
     return raw !== '' && !(found && Object.hasOwn(changes, found.name));
   });
   const added = Object.entries(changes).flatMap(([name, value]) =>
-    value === null ? [] : [`${name} = ${quoteSetting(value)}`],
+    value === null ? [] : [`${name} = ${quote(value)}`],
   );
   replaceFile(path, bytesOfText(`${[...kept, ...added].join('\n')}\n`));
 }
 
-export function quoteSetting(value: string): string {
+function quote(value: string): string {
   return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
 }
 

@@ -5,11 +5,16 @@ import type { TestNode } from '../../src/testbed/cluster.js';
 
 /** Pids of the guards of that node's data directory. */
 export function guardsOf(node: TestNode): readonly number[] {
+  return guardsIn(node.server.folder);
+}
+
+/** Pids of the guards whose worker was started with this TESTBED_NODE. */
+export function guardsIn(folder: string): readonly number[] {
   return readdirSync('/proc').flatMap((entry) => {
     try {
       const line = /^\d+$/.test(entry) ? readFileSync(`/proc/${entry}/cmdline`, 'utf8') : '';
       return line.includes('(guard)') &&
-        readFileSync(`/proc/${entry}/environ`, 'utf8').includes(`TESTBED_NODE=${node.server.folder}`)
+        readFileSync(`/proc/${entry}/environ`, 'utf8').includes(`TESTBED_NODE=${folder}`)
         ? [Number(entry)]
         : [];
     } catch {

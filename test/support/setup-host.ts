@@ -1,10 +1,10 @@
 /** A host on which tests run `init`, `join` and `uninstall` as a user would, and which they can clean up. */
-import { spawn } from 'node:child_process';
+import { type StdioOptions, spawn } from 'node:child_process';
 import { chownSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { connectingAs, ownerFor } from '../../src/cli/commands/setup/owner.js';
+import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { openClient } from '../../src/postgres/connect.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
 import { ownerOfServers } from '../../src/process/default-owner.js';
@@ -38,7 +38,7 @@ export class SetupHost {
     this.#prefix = namespace === undefined ? [] : ['ip', 'netns', 'exec', namespace];
   }
 
-  #spawn(args: readonly string[], stdio: Parameters<typeof spawn>[2]['stdio'], extra = {}) {
+  #spawn(args: readonly string[], stdio: StdioOptions, extra = {}) {
     const [first = '', ...rest] = [...this.#prefix, process.execPath, program, ...args];
     return spawn(first, rest, { env: environment(extra), stdio });
   }
@@ -59,7 +59,9 @@ export class SetupHost {
 
   startWorker(): void {
     const log = openSync(join(this.#folder, `${this.name}.log`), 'a');
-    this.#worker = this.#spawn(['worker', '-D', this.data, '--log-format', 'text'], ['ignore', log, log]);
+    this.#worker = this.#spawn(['worker', '-D', this.data, '--log-format', 'text'], ['ignore', log, log], {
+      TESTBED_NODE: this.data,
+    });
   }
 
   get workerRuns(): boolean {
@@ -102,6 +104,7 @@ export class SetupHost {
     if (existsSync(`/proc/${pid}/cwd`) && Number(pid) > 1) process.kill(Number(pid), 'SIGQUIT');
     await new Promise((resolve) => setTimeout(resolve, 300));
     await this.crash();
-    for (const ending of socket ? ['', '.lock'] : []) rmSync(`${socket}/.s.PGSQL.${port}${ending}`, { force: true });
+    for (const ending of socket ? ['', '.lock'] : [])
+      rmSync(`${socket}/.s.PGSQL.${port}${ending}`, { force: true });
   }
 }

@@ -9,7 +9,7 @@ import type { SettingRow } from '../../postgres/cluster-settings.js';
 import { parseLine } from '../../process/configuration-file.js';
 
 export const setFileName = 'pgkeeper.set.conf';
-const includeLine = `include_if_exists = '${setFileName}'  # written by pgkeeper set; keep this line last`;
+export const includeLine = `include_if_exists = '${setFileName}'  # written by pgkeeper set; keep this line last`;
 const heading = '# Written by "pgkeeper set". Change these values with that command, not here.';
 
 export type SetLine = Pick<SettingRow, 'name' | 'value' | 'setAt'>;

@@ -27,13 +27,7 @@ import { directoryAt, isRunning, isStandby, type LocalServer, lastBinDirectory }
 import { nodeRequestOf, type SettingValues, wrongUsage } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
 import { storedPassword } from './password.js';
-import {
-  refuseBadSettings,
-  settingsInBlock,
-  socketFolder,
-  weeklyLog,
-  workerConninfo,
-} from './server-settings.js';
+import { refuseBadSettings, socketFolder, weeklyLog, workerConninfo } from './server-settings.js';
 import { planServices } from './services.js';
 import { isUnused } from './unused-server.js';
 
@@ -104,8 +98,8 @@ async function decide(
     withKeywords(source.master.conninfo, { host, hostaddr: null, port: String(port) });
 
   const runs = isRunning(dataDirectory);
- const replacesUnused = copies && runs && (await isUnused(directoryAt(options.dataDirectory), owner));
- const notes = copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : [];
+  const replacesUnused = copies && runs && (await isUnused(directoryAt(options.dataDirectory), owner));
+  const notes = copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : [];
   if (!copies)
     await found.gather(() => refuseUnfitStandby(options, target, source, registered !== undefined));
   await found.gather(() => refuseTakenName(options.name, source, copies));
@@ -114,7 +108,7 @@ async function decide(
     programsFor(target, options.binDirectory ?? lastUsed, origin.major),
   );
   const isListening = runs && (await accepts(address, port));
-   await found.gather(() => refuseUnreachable(source, conninfo, address, isListening));
+  await found.gather(() => refuseUnreachable(source, conninfo, address, isListening));
   const passfile = passfileOf(source, owner);
   if (passfile !== null)
     await found.gather(() =>
@@ -153,7 +147,7 @@ async function decide(
     settings: ready.settings,
     isRegistered: registered !== undefined,
     needsRestart: !copies && runs && !isListening,
-replacesUnused,
+    replacesUnused,
   };
 }
 
@@ -308,18 +302,15 @@ function takenSettings(
 ): SettingValues {
   const { source, origin, target, copies, owner, port, name } = situation;
   const shared = sharedSettings(source.settings);
-  if (!copies) {
-    const earlier = settingsInBlock(target.configFile ?? join(target.dataDirectory, 'postgresql.conf'));
-    return { ...differingFrom(target.entries, neededByWorkers(shared)), ...earlier };
-  }
-  const own =
-    target.configFile === null ? [] : target.entries.filter(({ path }) => !path.endsWith('.auto.conf'));
-  const earlier = target.configFile === null ? null : settingsInBlock(target.configFile);
-  const taken = { ...earlier, ...differingFrom(own, shared) };
-  const limits = raisedLimits(origin.limits, (limit) => taken[limit] ?? lastValue(own, limit));
-  if (target.configFile !== null) return { ...taken, ...limits };
+  if (!copies) return differingFrom(target.entries, neededByWorkers(shared));
   const socket = { unix_socket_directories: socketFolder(owner, target.dataDirectory, name, port) };
-  return { ...(bringsConfiguration(situation) ? {} : weeklyLog), ...taken, ...limits, ...socket };
+  const master = lastValues(source.settings);
+  if (bringsConfiguration(situation))
+    return { ...raisedLimits(origin.limits, (limit) => master[limit]), ...socket };
+  const own = target.configFile === null ? [] : target.entries;
+  const limits = raisedLimits(origin.limits, (limit) => master[limit] ?? lastValue(own, limit));
+  const taken = { ...differingFrom(own, shared), ...limits };
+  return target.configFile === null ? { ...weeklyLog, ...taken, ...socket } : taken;
 }
 
 /** Keeps TLS on if this node will have a certificate. Refuses a node without one if the cluster requires TLS. */
@@ -330,7 +321,8 @@ function withTls(settings: SettingValues, situation: Situation): SettingValues {
     copies && target.configFile === null ? [] : target.entries,
   ];
   const isRequired = /^(require|verify)/.test(keywordOf(source.master.conninfo, 'sslmode') ?? '');
-  if (!isRequired && parseBoolean(settings['ssl'] ?? 'off') !== true) return settings;
+  if (!isRequired && parseBoolean(settings['ssl'] ?? (copies ? master['ssl'] : undefined) ?? 'off') !== true)
+    return settings;
   const fileOf = (name: string, usual: string): string =>
     settings[name] ?? lastValue(own, name) ?? master[name] ?? usual;
   const files = {

@@ -2,6 +2,7 @@
 import { basename } from 'node:path';
 import type { FileEntry } from '../../../process/configuration-file.js';
 import { lastValue } from '../../../process/configuration-file.js';
+import { setFileName } from '../../../settings/cluster/set-file.js';
 import type { Limit } from '../clone/limits.js';
 import type { FileSetting } from './join-source.js';
 import type { SettingValues } from './options.js';
@@ -15,13 +16,19 @@ export function lastValues(settings: readonly FileSetting[]): SettingValues {
   return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
 }
 
-/** The settings that should be the same on every node. */
+/** The settings that should be the same on every node, without those of `pgkeeper set`. */
 export function sharedSettings(master: readonly FileSetting[]): SettingValues {
   const isShared = ({ name, value, file }: FileSetting): boolean =>
     !ofOneNode.test(name) &&
+    basename(file) !== setFileName &&
     !(workersOverrides.includes(name) && basename(file) === 'postgresql.auto.conf') &&
     (name !== 'pg_keeper.http_listen' || value.startsWith('*:'));
   return lastValues(master.filter(isShared));
+}
+
+/** The values of `pgkeeper set`. A node needs them for its first start, before its worker can apply them. */
+export function clusterSettings(master: readonly FileSetting[]): SettingValues {
+  return lastValues(master.filter(({ file }) => basename(file) === setFileName));
 }
 
 /** An adopted standby keeps its own tuning. It gets only what the workers need to be the same. */

@@ -7,7 +7,7 @@ import { fileSettingNameSql } from '../../../postgres/file-settings.js';
 import { ConnectionFailure, connect, type Session, withSession } from '../../connection/session.js';
 import { refused } from '../clone/target.js';
 import { type HbaRule, readRules } from './hba-rules.js';
-import type { SetupOptions } from './options.js';
+import { type SetupOptions, wrongUsage } from './options.js';
 import { askPassword, givenPassword, workerRole } from './password.js';
 
 export interface JoinOptions extends SetupOptions {
@@ -43,6 +43,7 @@ export interface JoinSource {
 
 /** Completes --from, which may be a bare HOST or HOST:PORT, with the role and database that `init` uses. */
 export function sourceConninfo(from: string): string {
+ if (from.trim() === '') throw wrongUsage('--from: give the address of a node of the cluster');
   const given = typedConninfo(isUri(from) || from.includes('=') ? from : `postgresql://${from}`);
   return withKeywords(given, {
     user: keywordOf(given, 'user') ?? workerRole,

@@ -8,6 +8,7 @@ import { changeConfiguration, replaceFile } from '../../../process/configuration
 import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
+import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
@@ -16,10 +17,10 @@ import { KeptWal } from '../clone/kept-wal.js';
 import { copyStandby } from '../clone/standby-copy.js';
 import { replayOf, streamOn } from '../clone/streaming.js';
 import { refused } from '../clone/target.js';
-import { agrees } from '../../terminal/confirmation.js';
 import { call, waitForVote } from '../nodes.js';
 import { withRulesOf } from './hba-rules.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
+import { clusterSettings } from './join-settings.js';
 import { type JoinOptions, onPresentMaster } from './join-source.js';
 import {
   directoryAt,
@@ -28,12 +29,14 @@ import {
   refuseRestartWithoutConsent,
   reloadServer,
   restartServer,
-  startServer, stopServer } from './local-server.js';
+  startServer,
+  stopServer,
+} from './local-server.js';
 import { backupEnding, editFile } from './marked-block.js';
 import { makeDataDirectory } from './new-server.js';
 import { storePassword } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
-import { makeSocketFolder, writeSettings } from './server-settings.js';
+import { makeSocketFolder, settingsInBlock, writeSetFile, writeSettings } from './server-settings.js';
 import { installServices, startWorker } from './services.js';
 
 interface Outcome {
@@ -53,8 +56,10 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
   showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, steps, ready.notes);
   if (options.dryRun !== true) {
     if (ready.replacesUnused && options.force !== true && !(await agrees('Replace that server?')))
- throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, ['Add --force to replace it.']);
- if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
+      throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
+        'Add --force to replace it.',
+      ]);
+    if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
     await runSteps(steps).finally(() => outcome.keptWal?.end());
   }
   if (options.json === true)
@@ -77,7 +82,11 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
   const { dataDirectory, services } = server;
   const { password } = source;
   const steps: Step[] = [];
- if (ready.replacesUnused) steps.push({ text: `stop the unused server in ${dataDirectory}; its data will be moved aside`, run: async () => void (await stopServer(server)) });
+  if (ready.replacesUnused)
+    steps.push({
+      text: `stop the unused server in ${dataDirectory}; its data will be moved aside`,
+      run: async () => void (await stopServer(server)),
+    });
   if (passfile !== null && password !== undefined)
     steps.push({
       text: `keep the password of ${source.role} in ${passfile}`,
@@ -152,7 +161,8 @@ function configure(
   // A registered node's primary_conninfo and rules are its worker's and its operator's.
   const isNew = copies || !isRegistered;
   if (isNew) editFile(hbaFile, (text) => withRulesOf(source.rules, source.role, text));
-  writeSettings(configFile, folder, settings);
+  writeSettings(configFile, folder, { ...settingsInBlock(configFile), ...settings });
+  writeSetFile(configFile, clusterSettings(source.settings));
   if (!isNew) return;
   const upstream = withKeywords(source.master.conninfo, { dbname: null, application_name: name });
   changeConfiguration(join(folder, 'postgresql.auto.conf'), { primary_conninfo: upstream });

@@ -3,11 +3,12 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatConninfo } from '../../../core/formats/conninfo.js';
-import { quoteSetting } from '../../../process/configuration-change.js';
+
 import { parseLine } from '../../../process/configuration-file.js';
 import { runProgram } from '../../../process/run-command.js';
 import { textOf } from '../../../process/text-of.js';
 import { judge } from '../../../settings/check.js';
+import { formatSetFile, includeLine, setFileOf, settingLine } from '../../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../../settings/sources.js';
 import { blockIn, editFile, fileText, withBlock } from './marked-block.js';
 import { type SettingValues, wrongUsage } from './options.js';
@@ -55,7 +56,7 @@ export function settingsInBlock(configFile: string): SettingValues | null {
 }
 
 const linesOf = (settings: SettingValues): readonly string[] =>
-  Object.entries(settings).map(([name, value]) => `${name} = ${quoteSetting(value)}`);
+  Object.entries(settings).map(([name, value]) => settingLine(name, value));
 
 /** In postgresql.auto.conf, these belong to the worker. */
 export const workersOverrides: readonly string[] = [
@@ -70,6 +71,14 @@ export function writeSettings(configFile: string, dataDirectory: string, setting
     dataDirectory,
     (name) => Object.hasOwn(settings, name) && !workersOverrides.includes(name),
   );
+}
+
+/** Writes the file of `pgkeeper set` if it is missing. The worker adds the time of each change later. */
+export function writeSetFile(configFile: string, settings: SettingValues): void {
+  const lines = Object.entries(settings).map(([name, value]) => ({ name, value, setAt: '' }));
+  if (lines.length === 0 || existsSync(setFileOf(configFile))) return;
+  editFile(configFile, (text) => (text.includes(includeLine) ? text : `${text}${includeLine}\n`));
+  editFile(setFileOf(configFile), () => formatSetFile(lines));
 }
 
 export function removeFromAutoConf(dataDirectory: string, isRemoved: (name: string) => boolean): void {

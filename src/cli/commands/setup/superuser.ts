@@ -59,7 +59,7 @@ async function refuseOrdinaryRole(client: pg.Client): Promise<void> {
 export async function migrationAs(owner: ServerOwner, { conninfo }: Session): Promise<MigrationOptions> {
   const options = { applicationName: 'pgkeeper migrate', connectTimeoutMs: connectTimeoutMs(conninfo) };
   return {
-    connection: await clientConfigOf(conninfo, options),
+    connection: await connectingAs(owner, () => clientConfigOf(conninfo, options)),
     connecting: (attempt) => connectingAs(owner, attempt),
   };
 }

@@ -3,12 +3,13 @@
  * cluster before its worker stops. In the other order, the guard would kill a master.
  */
 import { rmSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import { dataPlaceOf } from '../../../process/data-directory.js';
 import { workerPid, workerRuns } from '../../../process/single-worker.js';
+import { keepAsPlainSettings } from '../../../settings/cluster/plain-settings.js';
 import type { Session } from '../../connection/session.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
@@ -120,7 +121,9 @@ function localSteps(
 }
 
 /** The other lines of the blocks stay, because replication needs the addresses and the rules. */
-async function removeTraces(directory: DataDirectory): Promise<void> {
+async function removeTraces(given: DataDirectory): Promise<void> {
+  await keepAsPlainSettings(given);
+  const directory = directoryAt(dirname(given.configFile));
   const isOurs = (line: string): boolean => /^\s*pg_keeper\./i.test(line);
   const files = directory.contents.entries.filter(({ name }) => isOurs(name)).map(({ path }) => path);
   for (const file of new Set([directory.configFile, ...files]))

@@ -1,0 +1,197 @@
+/** The life of a cluster on three empty hosts, with nothing but pgkeeper's commands. */
+import assert from 'node:assert/strict';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { until } from '../../../src/testbed/until.js';
+import { overlapOf, Writer, writesTable } from '../../../src/testbed/writer.js';
+import { Hosts, whyNoHosts } from '../../support/hosts.js';
+import { assertNoneLost, assertNoOverlap, withLogs } from '../../support/safety.js';
+import { keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
+
+describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHosts() ?? false }, () => {
+  const names = ['n1', 'n2', 'n3'];
+  const network = new Hosts(names);
+  let folder = '';
+  let hosts: SetupHost[] = [];
+  let n1: SetupHost;
+  let n2: SetupHost;
+  let n3: SetupHost;
+  let from = '';
+  let passfile = '';
+  let writer: Writer | undefined;
+  const addressOf = (name: string) => network.placeOf(name).host;
+  const asWorker = (host: SetupHost) => ['-d', `${from} host=${addressOf(host.name)} passfile=${passfile}`];
+
+  const step = (title: string, body: () => Promise<void>) =>
+    test(title, () =>
+      body().catch((error) => {
+        throw withLogs(error, hosts.map((host) => host.workerLog).join(''));
+      }),
+    );
+
+  async function succeeds(outcome: ReturnType<SetupHost['run']>) {
+    const { code, out, err } = await outcome;
+    assert.equal(code, 0, out + err);
+    return { out, err };
+  }
+
+  async function master(): Promise<SetupHost> {
+    return until('there is a master', async () => {
+      for (const host of hosts) {
+        const rows = await host.query('select where not pg_is_in_recovery()').catch(() => []);
+        if (rows.length > 0) return host;
+      }
+      return null;
+    });
+  }
+
+  async function isFlawless(): Promise<void> {
+    await until(
+      'check finds nothing',
+      async () => {
+        const { out, err } = await n2.run(['check', ...asWorker(n2)]);
+        assert.match(out + err, /0 problems, 0 warnings/);
+        return true;
+      },
+      45_000,
+      1000,
+    );
+  }
+
+  async function keepsEveryRow(): Promise<void> {
+    const count = writer?.acknowledged.length ?? 0;
+    await until('writes go on', () => (writer?.acknowledged.length ?? 0) > count + 20);
+    const acknowledged = [...(writer?.acknowledged ?? [])];
+    const rows = await (await master()).query(`select id from ${writesTable}`);
+    const ids = new Set(rows.map(({ id }) => Number(id)));
+    assertNoneLost(
+      acknowledged.map(({ id }) => id).filter((id) => !ids.has(id)),
+      'the master',
+    );
+    assertNoOverlap(overlapOf(acknowledged));
+  }
+
+  before(() => {
+    network.create();
+    folder = setupFolder();
+    passfile = join(folder, 'secret', 'pgpass');
+    hosts = names.map((name) => new SetupHost(folder, name, network.placeOf(name).namespace));
+    [n1, n2, n3] = hosts as [SetupHost, SetupHost, SetupHost];
+  });
+
+  after(async () => {
+    await writer?.stop();
+    for (const host of hosts) await host.remove();
+    network.remove();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  step('init finds the address and the network, and prints the line for the others', async () => {
+    const { out } = await succeeds(
+      n1.setUp('init', '--passfile', passfile, '--set', keepalive, '--set', 'log_statement=ddl'),
+    );
+    from = /--from '([^']+)'/.exec(out)?.[1] ?? '';
+    assert.equal(from, `host=${addressOf('n1')} port=5432 dbname=postgres user=pgkeeper`);
+    n1.startWorker();
+    assert.deepEqual(await n1.query('show data_checksums'), [{ data_checksums: 'on' }]);
+    const client = `host all postgres ${addressOf('n1').replace(/\d+$/, '254')}/32 trust\n`;
+    writeFileSync(
+      join(n1.data, 'pg_hba.conf'),
+      n1.text('pg_hba.conf').replace('local all all', `${client}$&`),
+    );
+    await n1.query('select pg_reload_conf()');
+    await n1.query(`create table ${writesTable} (id bigint primary key)`);
+  });
+
+  step('join names a host that the master cannot reach, and leaves nothing behind', async () => {
+    const { code, err } = await n2.setUp(
+      'join',
+      '--from',
+      from,
+      '--password-file',
+      passfile,
+      '--host',
+      '127.0.0.1',
+      '--port',
+      '5433',
+    );
+    assert.equal(code, 4, err);
+    assert.match(err, /n1 cannot connect to this host at 127\.0\.0\.1:5433/);
+    assert.throws(() => n2.text('PG_VERSION'), /ENOENT/);
+  });
+
+  step('the second node makes commits synchronous, and asks for a witness', async () => {
+    const { err } = await succeeds(n2.setUp('join', '--from', from, '--password-file', passfile));
+    n2.startWorker();
+    assert.match(err, /every commit is on at least 1 of n2\b/);
+    assert.match(err, /pgkeeper add-witness/);
+  });
+
+  step('after the third node, which joins through a standby, check finds nothing', async () => {
+    await succeeds(n3.setUp('join', '--from', addressOf('n2'), '--password-file', passfile));
+    n3.startWorker();
+    await isFlawless();
+  });
+
+  step('a crash of the master under load loses no row', async () => {
+    writer = new Writer({
+      servers: names.map((name) => ({ name, ...network.placeOf(name) })),
+      number: 1,
+      pauseMs: 10,
+    });
+    writer.start();
+    await keepsEveryRow();
+    await n1.crash();
+    await until('another node acknowledges', () => writer?.acknowledged.at(-1)?.server !== 'n1');
+    await keepsEveryRow();
+    await isFlawless();
+  });
+
+  step('a setting that needs a restart comes into force under load', async () => {
+    await succeeds(n3.run(['set', 'max_connections=111', ...asWorker(n3)]));
+    await succeeds(n3.run(['restart', '--pending', ...asWorker(n3)]));
+    for (const host of hosts)
+      assert.deepEqual(await host.query('show max_connections'), [{ max_connections: '111' }]);
+    await keepsEveryRow();
+  });
+
+  step('the password is in no table, log or configuration', async () => {
+    const password = readFileSync(passfile, 'utf8').trim().split(':')[4] ?? '';
+    assert.equal(password.length, 32);
+    for (const host of hosts) {
+      const [row] = await host.query(`select (select json_agg(n) from pgkeeper.node_info n)::text
+        || (select json_agg(c) from pgkeeper.cluster_state c) || (select json_agg(e) from pgkeeper.events e)
+        || (select string_agg(pg_read_file('log/' || name), '') from pg_ls_logdir()) as text`);
+      const files = ['postgresql.conf', 'postgresql.auto.conf', 'pgkeeper.nodes'].map((file) =>
+        host.text(file),
+      );
+      assert.match(row.text, /passfile=/);
+      assert.ok(![row.text, host.workerLog, ...files].join().includes(password));
+    }
+  });
+
+  step('uninstall, on a standby, the master and the last standby, leaves working replication', async () => {
+    const first = await master();
+    const standbys = hosts.filter((host) => host !== first);
+    const started = await first.query('select pg_postmaster_start_time()');
+    for (const host of [standbys[0], first, standbys[1]] as SetupHost[]) {
+      await succeeds(host.run(['uninstall', '-D', host.data]));
+      await until('the worker has ended', () => !host.workerRuns);
+    }
+    await keepsEveryRow();
+    await first.query('create table after_uninstall ()');
+    for (const host of hosts) {
+      await until(`${host.name} has the table`, () => host.query('table after_uninstall'));
+      assert.deepEqual(await host.query('select slot_name from pg_replication_slots'), []);
+      assert.deepEqual(
+        await host.query("select name from pg_file_settings where name like 'pg_keeper%'"),
+        [],
+      );
+      const limit = "select setting from pg_file_settings where name = 'max_connections' and applied";
+      assert.deepEqual(await host.query(limit), [{ setting: '111' }]);
+    }
+    assert.deepEqual(await first.query("select to_regnamespace('pgkeeper') as schema"), [{ schema: null }]);
+    assert.deepEqual(await first.query('select pg_postmaster_start_time()'), started);
+  });
+});
