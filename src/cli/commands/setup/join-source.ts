@@ -43,7 +43,7 @@ export interface JoinSource {
 
 /** Completes --from, which may be a bare HOST or HOST:PORT, with the role and database that `init` uses. */
 export function sourceConninfo(from: string): string {
- if (from.trim() === '') throw wrongUsage('--from: give the address of a node of the cluster');
+  if (from.trim() === '') throw wrongUsage('--from: give the address of a node of the cluster');
   const given = typedConninfo(isUri(from) || from.includes('=') ? from : `postgresql://${from}`);
   return withKeywords(given, {
     user: keywordOf(given, 'user') ?? workerRole,

@@ -33,7 +33,8 @@ export function hbaFileOf({ configFile, contents }: DataDirectory): string {
   return resolve(configFile, '..', lastValue(contents.entries, 'hba_file') ?? 'pg_hba.conf');
 }
 
-export const isRunning = (dataDirectory: string): boolean => existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
+export const isRunning = (dataDirectory: string): boolean =>
+  existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
 
 export const isStandby = (dataDirectory: string): boolean =>
   existsSync(join(dataDirectory, 'standby.signal'));

@@ -16,7 +16,9 @@ const unusedSql = `select where not pg_is_in_recovery()
 /** False also if the server cannot be asked. */
 export function isUnused(directory: DataDirectory, owner: ServerOwner): Promise<boolean> {
   const login = { owner, username: undefined, dbname: 'postgres' };
-  return withSuperuser(directory, login, async ({ client }) => (await client.query(unusedSql)).rows.length > 0).catch(
-    () => false,
-  );
+  return withSuperuser(
+    directory,
+    login,
+    async ({ client }) => (await client.query(unusedSql)).rows.length > 0,
+  ).catch(() => false);
 }
