@@ -67,7 +67,7 @@ function addJoin(program: Command, finish: Finish): void {
     )
     .requiredOption('--from <conninfo>', 'any node of the cluster: its address, or a conninfo');
   addNodeOptions(command, 'the one that the master sees')
-    .option('--force', "replace a stopped or unused server; its data is moved aside")
+    .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .action(async (options) => {
       const { runJoin } = await import('./commands/setup/join.js');
       finish(await runJoin(options));

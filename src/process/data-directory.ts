@@ -73,12 +73,13 @@ function configFileOf(path: string): string | undefined {
 
 /**
  * Returns postmaster.opts corrected for this directory, or null if it is right. After a move or a copy the
- * file still names the old path, and pg_ctl would start the server there.
+ * file still names the old path, and pg_ctl would start the server there. pg_ctl cannot resolve a relative
+ * path either.
  */
 export function correctedOptions(path: string): string | null {
   const text = textOf(join(path, 'postmaster.opts'));
   const corrected = text.replace(/"-D" "([^"]*)"/, (all, named: string) =>
-    isOtherData(named, path) ? `"-D" "${path}"` : all,
+    !named.startsWith('/') || isOtherData(named, path) ? `"-D" "${path}"` : all,
   );
   return corrected === text ? null : corrected;
 }

@@ -85,6 +85,7 @@ export class SetupHost {
     const options = { applicationName: 'test', connectTimeoutMs: 10_000 };
     const client = await connectingAs(owner, () => openClient(conninfo, options));
     try {
+      await client.query('set search_path = public');
       return (await client.query(sql, [...values])).rows;
     } finally {
       await client.end();

@@ -48,7 +48,7 @@ function confirmed({ yes }: MigrateOptions): (nodes: readonly string[]) => Promi
   };
 }
 
-/** The steps that follow in docs/install.md, or in docs/planned-work.md after an upgrade. */
+/** The steps that follow in docs/manual-install.md, or in docs/planned-work.md after an upgrade. */
 export function nextSteps(migrations: readonly string[]): readonly string[] {
   const grants = shellWord(shippedFile('deploy/grants.sql'));
   const isFirstInstall = migrations.some((name) => name.startsWith('0001_'));
@@ -60,7 +60,7 @@ export function nextSteps(migrations: readonly string[]): readonly string[] {
       '  3. Restart the workers, standbys first.',
     ];
   return [
-    'next (see docs/install.md):',
+    'next (see docs/manual-install.md):',
     `  1. Create the workers' role, then set its password: psql -v role=pgkeeper -f ${grants}`,
     '  2. Start pgkeeper worker on each host.',
     "  3. Register the nodes, the master first: SELECT pgkeeper.add_node('NAME', 'CONNINFO');",

@@ -124,7 +124,7 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
   step('the second node makes commits synchronous, and asks for a witness', async () => {
     const { err } = await succeeds(n2.setUp('join', '--from', from, '--password-file', passfile));
     n2.startWorker();
-    assert.match(err, /every commit is on at least 1 of n2\b/);
+    assert.match(err, /commits wait for ANY 1 \(n2\)/);
     assert.match(err, /pgkeeper add-witness/);
   });
 

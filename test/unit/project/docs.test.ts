@@ -135,8 +135,8 @@ test('everything that package.json ships is there', () => {
 test('the README leads to every page, and pages name only files that are shipped', () => {
   for (const page of pages) assert.ok(text('README.md').includes(`](${page})`), page);
   const shipped = documents.flatMap((document) => [
-    ...text(document).matchAll(/pgkeeper\/(deploy\/[\w.@-]*\w)/g),
+    ...text(document).matchAll(/(?:pgkeeper\/deploy|\/usr\/share\/pgkeeper)\/([\w.@-]*\w)/g),
   ]);
-  for (const [, path = ''] of shipped) assert.ok(existsSync(join(root, path)), path);
-  assert.match(text('docs/install.md'), /deploy\/pgkeeper\.service/);
+  for (const [, path = ''] of shipped) assert.ok(existsSync(join(root, 'deploy', path)), path);
+  assert.match(text('docs/manual-install.md'), /pgkeeper\/pgkeeper\.service/);
 });

@@ -31,7 +31,7 @@ function passwordFindings(voters: readonly Voter[], readers: readonly string[]):
       null,
       'password',
       `${others.length === 1 ? 'role' : 'roles'} ${others.join(', ')} can read the password in the conninfo of ${exposed.map(({ name }) => name).join(', ')} from pgkeeper.node_info or pgkeeper.cluster_state, through pg_read_all_data or a grant`,
-      'move the password into ~/.pgpass of the user postgres on every host, then remove it from the conninfos: see "Keep the password out of the registry" in docs/install.md',
+      'move the password into ~/.pgpass of the user postgres on every host, then remove it from the conninfos: see "Keep the password out of the registry" in docs/manual-install.md',
     ),
   ];
 }

@@ -167,7 +167,10 @@ function notMaster(): Error {
 function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: SettingValues): void {
   if (facts.isStandby) throw notMaster();
   if (facts.fileMistake !== null) throw refused(facts.fileMistake, ['Correct that line first.']);
-  if (facts.schema.kind === 'foreign') throw refused(facts.schema.detail, ['Give another database with -d.']);
+  if (facts.schema.kind === 'foreign')
+    throw refused(facts.schema.detail, [
+      'If pg_keeper 1.0 or 2.0 made it, see docs/from-pg-keeper.md. Otherwise give another database with -d.',
+    ]);
   if (!facts.hasDblink)
     throw refused('the extension dblink is not available', ["Install PostgreSQL's contrib package."]);
   const names = facts.nodes.map((node) => node.name);

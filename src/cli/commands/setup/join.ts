@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { withKeywords } from '../../../core/formats/conninfo.js';
+import { holdNames } from '../../../core/model/types.js';
 import { targetOf } from '../../../postgres/connect.js';
 import { KeptSession } from '../../../postgres/kept-session.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
@@ -92,7 +93,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
       text: `keep the password of ${source.role} in ${passfile}`,
       run: () => storePassword(owner, passfile, source.role, password),
     });
-  const configuration = `the master's settings and the rules of its pg_hba.conf (copies: *${backupEnding})`;
+  const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings and the rules of its pg_hba.conf`;
   if (copies)
     steps.push({
       text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'}), and take over ${configuration}`,
@@ -100,7 +101,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
     });
   else
     steps.push({
-      text: `stream from ${source.master.name} as ${options.name}, and take over ${configuration}`,
+      text: `stream from ${source.master.name} as ${options.name}, and take over ${configuration} (copies: *${backupEnding})`,
       run: () => {
         const directory = directoryAt(options.dataDirectory);
         configure(ready, options, dataDirectory, directory.configFile, hbaFileOf(directory));
@@ -200,14 +201,15 @@ async function untilItStreams({ origin, server }: PreparedJoin, name: string): P
     ]);
 }
 
-const membersSql = `select jsonb_array_length(voters) as voters, sync_needed as needed,
-  coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto,
+const membersSql = `select jsonb_array_length(voters) as voters,
+  coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto, current_setting('synchronous_standby_names') as names,
   to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
 
 interface Members {
   readonly voters: number;
-  readonly needed: number;
+
   readonly auto: string;
+  readonly names: string;
   readonly members: readonly string[];
 }
 
@@ -225,12 +227,13 @@ async function untilItCounts(
     ]);
   outcome.voting = waited === 'done';
   const read = async (): Promise<Members> => (await client.query(membersSql)).rows[0] as Members;
-  const isSettled = ({ auto, members }: Members): boolean => auto !== 'on' || members.includes(name);
+  const isSettled = ({ auto, names, members }: Members): boolean =>
+    auto !== 'on' || (members.includes(name) && names !== holdNames && names.includes(name));
   const patience = { progress: () => '', timeoutMs: outcome.voting ? syncBoundMs : 0 };
   await whileItGetsOn(patience, 100, async () => isSettled(await read()) || null);
-  const { voters, needed, members } = await read();
+  const { voters, names } = await read();
   outcome.voters = voters;
-  outcome.synchronous = needed > 0 ? `every commit is on at least ${needed} of ${members.join(', ')}` : '';
+  outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
 }
 
 /** The worker reads the desired synchronous_standby_names every 5 s. */

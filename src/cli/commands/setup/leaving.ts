@@ -7,7 +7,6 @@ import type { DataDirectory } from '../../../process/data-directory.js';
 import { type Session, withSession } from '../../connection/session.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
-import { guardAnswers } from '../check/guard.js';
 import { refused } from '../clone/target.js';
 import { call, waitForVote } from '../nodes.js';
 import type { RegisteredNode } from './join-source.js';
@@ -104,10 +103,11 @@ function masterSteps(leaving: Leaving, hasRegistry: boolean): readonly Step[] {
     const outcome = await migrateDown(await migrationAs(owner, session));
     if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
   };
+  // The worker gives up its own server's vote in the same step in which it disarms the guard.
   const isReleased = async (): Promise<boolean> => {
-    const sql = "select from pg_stat_activity where application_name like 'pgk master:%'";
-    const isManaged = (await session.client.query(sql)).rows.length > 0;
-    return !isManaged && (await guardAnswers(directory.path)) !== true;
+    const sql = `select from pg_locks l join pg_stat_activity a using (pid)
+      where l.locktype = 'advisory' and l.objsubid = 1 and a.application_name like 'pgk master:%'`;
+    return (await session.client.query(sql)).rows.length === 0;
   };
   const isFromSetup = settingsInBlock(directory.configFile) !== null;
   return [

@@ -14,6 +14,7 @@ import type { Session } from '../../connection/session.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
+import { guardAnswers } from '../check/guard.js';
 import { refused } from '../clone/target.js';
 import { timeoutOf } from '../nodes.js';
 import { leavingSteps, type Membership, readMembership, resetReplication, waitUntil } from './leaving.js';
@@ -105,6 +106,7 @@ function localSteps(
     const pid = workerPid(path);
     if (pid !== null) process.kill(pid, 'SIGTERM');
     await waitUntil('the worker has stopped', timeoutMs, async () => !(await workerRuns(path)));
+    await waitUntil('its guard has ended', timeoutMs, async () => (await guardAnswers(path)) !== true);
   };
   const units = services.files.length > 0 ? `, and remove ${services.files.join(', ')}` : '';
   return [
@@ -149,6 +151,6 @@ async function endText({ client }: Session, { isStandby }: Membership): Promise<
   return [
     '\npgkeeper is off this server, which keeps running.',
     isStandby ? 'It streams without a replication slot.' : sync,
-    "The standbys keep the workers' role and its password file for replication.",
+    "Replication still uses the workers' role and its password file.",
   ].join(' ');
 }

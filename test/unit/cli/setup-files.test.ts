@@ -1,0 +1,73 @@
+/** The texts that `init` and `join` write: marked blocks, rules of pg_hba.conf, units and settings. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { lineOf, withRulesOf } from '../../../src/cli/commands/setup/hba-rules.js';
+import { sharedSettings } from '../../../src/cli/commands/setup/join-settings.js';
+import { withBlock, withoutBlock } from '../../../src/cli/commands/setup/marked-block.js';
+import { workerUnit } from '../../../src/cli/commands/setup/unit-files.js';
+import { shippedFile } from '../../../src/cli/terminal/version.js';
+import { neededForMinority } from '../../../src/core/replication/sync-plan.js';
+
+test('a block is replaced in its place, and the text around it stays', () => {
+  const once = `${withBlock('a = 1\r\nb = 2', ['x = 1'], 'bottom')}c = 3\n`;
+  const twice = withBlock(once, ['x = 2'], 'bottom');
+  assert.equal(twice, 'a = 1\r\nb = 2\n# BEGIN pgkeeper\nx = 2\n# END pgkeeper\nc = 3\n');
+  assert.equal(
+    withoutBlock(twice, () => false),
+    'a = 1\r\nb = 2\nc = 3\n',
+  );
+  assert.throws(() => withBlock('# BEGIN pgkeeper\nmine = 1\n', [], 'top'), /no "# END pgkeeper"/);
+});
+
+const rule = (user: string, method: string, more = {}) => ({
+  ...{ type: 'host', database: ['all'], user_name: [user], address: '10.0.0.0', netmask: '255.255.240.0' },
+  ...{ auth_method: method, options: null, ...more },
+});
+
+test('a rule is written as PostgreSQL reads it', () => {
+  const ldap = { address: 'fd00::', netmask: 'ffff:ffc0::', options: ['ldapprefix=cn=a b,'] };
+  assert.equal(lineOf(rule('a#b', 'ldap', ldap)), 'host all "a#b" fd00::/26 ldap ldapprefix="cn=a b,"');
+  assert.equal(lineOf(rule('u', 'md5', { netmask: '255.0.255.0' })), 'host all u 10.0.0.0 255.0.255.0 md5');
+});
+
+test("the master's rules keep their order, and are taken over once", () => {
+  const master = [rule('pgkeeper', 'scram-sha-256'), rule('guest', 'reject'), rule('all', 'md5')];
+  const text = withRulesOf(master, 'pgkeeper', 'host  all  guest  10.0.0.0/20  reject\n');
+  const methods = text.split('\n').flatMap((line) => /^host .* (\S+)$/.exec(line)?.[1] ?? []);
+  assert.deepEqual(methods, ['scram-sha-256', 'reject', 'md5', 'reject']);
+  assert.equal(withRulesOf(master, 'pgkeeper', text), text);
+});
+
+test('a path stays one word in the unit, and systemd expands nothing in it', () => {
+  const template = readFileSync(shippedFile('deploy/pgkeeper.service'), 'utf8');
+  const places = { dataDirectory: '/srv/a "b" $& 50%', configFile: '', binDirectory: '' };
+  const unit = workerUnit(template, { ...places, user: 'pg', gid: 7, program: ['/bin/k'] }, 'pg.service');
+  assert.ok(unit.includes('\nExecStart="/bin/k" "worker" "-D" "/srv/a \\"b\\" $$& 50%%"\n'), unit);
+  assert.match(unit, /^After=.* pg\.service$/m);
+  assert.doesNotMatch(unit, /^EnvironmentFile/m);
+});
+
+test("a new node takes over neither the master's own names nor its worker's overrides", () => {
+  const lines = [
+    ['work_mem', '7MB', 'postgresql.auto.conf'],
+    ['synchronous_standby_names', '*', 'postgresql.conf'],
+    ['synchronous_standby_names', 'pgkeeper_hold', 'postgresql.auto.conf'],
+    ['pg_keeper.node_name', 'n1', 'postgresql.conf'],
+    ['pg_keeper.http_listen', '10.0.0.1:8008', 'postgresql.conf'],
+    ['hba_file', '/etc/x', 'postgresql.conf'],
+  ].map(([name, value, file]) => ({ name, value, file: `/data/${file}` }));
+  assert.deepEqual(sharedSettings(lines as never), { work_mem: '7MB', synchronous_standby_names: '*' });
+});
+
+test('auto_sync asks for as many standbys as the largest minority has voters', () => {
+  const needed = (nodes: number, witnesses = 0) =>
+    neededForMinority({
+      voters: [...Array(nodes).fill({ kind: 'node' }), ...Array(witnesses).fill({ kind: 'witness' })],
+    } as never);
+  assert.deepEqual(
+    [2, 3, 4, 5, 6, 7].map((nodes) => needed(nodes)),
+    [1, 1, 1, 2, 2, 3],
+  );
+  assert.equal(needed(2, 3), 1);
+});
