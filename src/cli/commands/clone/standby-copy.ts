@@ -1,6 +1,6 @@
 /** Copies a server and configures the copy as a standby, for `clone` and `join`. */
 import { existsSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { withClient } from '../../../postgres/connect.js';
 import { shortRetryInterval } from '../../../postgres/observation.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
@@ -129,8 +129,11 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
   // before the first start too.
   const { dataDirectory, configFile } = target;
   const config = configFile === null ? '' : ` "-c" "config_file=${configFile}"`;
+  // Without hba_file, PostgreSQL looks for pg_hba.conf in the folder of -D.
+  const needsFolder = configFile !== null && lastValue(target.entries, 'hba_file') === undefined;
+  const place = needsFolder ? dirname(configFile) : dataDirectory;
   replaceFile(
     join(folder, 'postmaster.opts'),
-    `${join(plan.binDirectory, 'postgres')} "-D" "${dataDirectory}"${config}\n`,
+    `${join(plan.binDirectory, 'postgres')} "-D" "${place}"${config}\n`,
   );
 }

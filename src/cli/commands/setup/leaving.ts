@@ -1,3 +1,4 @@
+/** `pgkeeper uninstall`: takes a node out of its cluster, and gives replication back to the operator. */
 import { leadsNowhere } from '../../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { slotPrefix } from '../../../core/formats/slot-names.js';
