@@ -1,12 +1,14 @@
 /**
  * `pgkeeper pause` and `resume`. Each calls its SQL function. `pause` then waits until a majority of the
- * voters has stored the pause, and `resume` until the newest cluster state has none.
+ * voters has stored the pause and the master's worker has acted on it. `resume` waits until the newest
+ * cluster state has no pause.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { pauseOf } from '../../core/model/plan.js';
 import { parseDuration } from '../../text/duration.js';
 import { answered, pollCluster } from '../cluster/cluster-poll.js';
+import { readWorkerActivity, untilWorkerHasPolled } from '../cluster/master-worker-polls.js';
 import { onMaster } from '../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { type Session, withSession } from '../connection/session.js';
@@ -63,10 +65,18 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
     for (;;) {
       const { knows, voters } = await knownTo(session);
       if (knows * 2 > voters) {
-        if (options.json === true) printJson({ paused: true, changed, known_to: knows, voters });
+        // Until the worker has acted on the pause, its guard would kill the master if the worker stopped.
+        const confirmed = await untilWorkerHasPolled(() => readWorkerActivity(session.client)).catch(
+          () => false,
+        );
+        if (options.json === true) printJson({ paused: true, changed, known_to: knows, voters, confirmed });
         say(
           `${changed ? 'the cluster is paused' : 'the cluster was paused already'}; ${knows} of ${voters} voters have stored the pause. Automatic failover is off until pgkeeper resume`,
         );
+        if (!confirmed)
+          say(
+            "warning: the master's worker was not seen to act on the pause. If it runs, see pgkeeper status before you stop it: its guard may still kill the master",
+          );
         return exitCodes.done;
       }
       if (performance.now() > until)

@@ -15,7 +15,6 @@ import {
   FailoverCluster,
   failoverTimeMs,
   installation,
-  leaseTtlMs,
   untilAllVote,
 } from '../../support/failover-cluster.js';
 import { assertNoneLost } from '../../support/safety.js';
@@ -39,8 +38,9 @@ async function succeeds(...args: string[]): Promise<string> {
 
 async function stopCluster(old: FailoverCluster): Promise<void> {
   await old.writer.stop();
-  await succeeds('pause', '-d', old.node('n2').server.conninfo());
-  await delay(leaseTtlMs);
+  const paused = await pgkeeper(['pause', '--json', '-d', old.node('n2').server.conninfo()]);
+  assert.equal(paused.code, 0, paused.err);
+  assert.equal(JSON.parse(paused.out).confirmed, true);
   for (const name of ['n1', 'n3', 'n2']) await old.node(name).worker.stop();
   assert.deepEqual(
     old
