@@ -62,9 +62,16 @@ export function valueProblem(name: string, value: string): string | null {
   if (mustBeOn.has(name) && parseBoolean(value) === false) return `${name} must stay on: the workers need it`;
   if (name.endsWith('_preload_libraries') && !libraryList.test(value))
     return `${name} must be a list of libraries, separated by commas`;
-  return name === 'pg_keeper.pgbouncer' && /password\s*=|:\/\/[^/@]*:[^/@]*@/.test(value)
-    ? `${name} has a password, which would be stored in a table; put it into the password file of each worker`
+  if (name === 'pg_keeper.pgbouncer' && /password\s*=|:\/\/[^/@]*:[^/@]*@/.test(value))
+    return `${name} has a password, which would be stored in a table; put it into the password file of each worker`;
+  return hasPassword(value)
+    ? `${name} has a password, which would be stored in a table; read it from a file on each host, or set ${name} in each postgresql.conf`
     : null;
+}
+
+/** Finds a password in a conninfo, a URL or a shell command. One that the shell looks up, with $ or `, is none. */
+export function hasPassword(value: string): boolean {
+  return /(password|secret_access_key)\s*=\s*['"]?[^\s'"$`]|:\/\/[^/@\s]*:[^/@\s$`][^/@\s]*@/i.test(value);
 }
 
 /** The problems that need no server to be found. */

@@ -132,3 +132,15 @@ test('check ignores what differs by nature, what pgkeeper manages, and defaults'
       ['ok'],
     );
 });
+
+test('check does not print a differing value that has a password', () => {
+  const [found] = driftFindings(
+    Object.entries({ n1: 'PGPASSWORD=secret backup %p', n2: 'backup %p' }).map(([name, value]) => ({
+      name,
+      inRecovery: name !== 'n1',
+      valuesInForce: { archive_command: { value, unit: null, isConfigured: true } },
+    })),
+  );
+  assert.match(found?.text ?? '', /a value with a password on n1; 'backup %p' on n2$/);
+  assert.doesNotMatch(JSON.stringify(found), /secret/);
+});

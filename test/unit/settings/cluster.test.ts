@@ -46,12 +46,15 @@ test('names and values that no cluster can take are refused with the reason', ()
     ['hot_standby', 'false', /must stay on/],
     ['archive_command', 'a\nb', /one line/],
     ['pg_keeper.pgbouncer', 'host=a password=secret', /has a password/],
+    ['archive_command', 'PGPASSWORD=secret backup %p', /has a password/],
+    ['pg_keeper.after_command', 'curl https://user:secret@example.org/', /has a password/],
   ] as const)
     assert.match(changeProblems({ [name]: value }).join(), reason);
   assert.deepEqual(
     changeProblems({ shared_preload_libraries: 'a, "b c"', wal_level: null, 'pg_keeper.quorum': 'strict' }),
     [],
   );
+  assert.deepEqual(changeProblems({ archive_command: 'PGPASSWORD="$(cat /etc/secret)" backup %p' }), []);
   assert.equal(canonicalName('PG_Keeper.Keepalives_Time'), 'pg_keeper.keepalive_time');
 });
 

@@ -1,6 +1,6 @@
 /** Finds PostgreSQL settings that differ between nodes, and so would change with a failover. Pure. */
 import { standbyLimits } from '../../../process/standby-limits.js';
-import { differsByNature } from '../../../settings/cluster/names.js';
+import { differsByNature, hasPassword } from '../../../settings/cluster/names.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { shellWord } from '../../terminal/command-advice.js';
 
@@ -81,8 +81,14 @@ function driftOf(name: string, servers: readonly Server[]): Finding | null {
     nodesByValue.set(shown(found), [...(nodesByValue.get(shown(found)) ?? []), server.name]);
   }
   if (nodesByValue.size < 2 || !isConfigured) return null;
-  const list = [...nodesByValue].map(([value, nodes]) => `'${value}' on ${nodes.join(', ')}`).join('; ');
+  const quoted = (value: string) => (hasPassword(value) ? 'a value with a password' : `'${value}'`);
+  const list = [...nodesByValue]
+    .map(([value, nodes]) => `${quoted(value)} on ${nodes.join(', ')}`)
+    .join('; ');
   const [first = ''] = nodesByValue.keys();
+  const how = hasPassword(first)
+    ? ' in its postgresql.conf'
+    : `:\npgkeeper set ${shellWord(`${name}=${first}`)}`;
   const pending = servers.filter((server) => server.valuesInForce?.[name]?.pendingRestart === true);
   return about(
     'warning',
@@ -91,6 +97,6 @@ function driftOf(name: string, servers: readonly Server[]): Finding | null {
     `${name} differs between the nodes, so a failover can change it: ${list}`,
     pending.length > 0
       ? `a new value waits for a restart of ${pending.map((server) => server.name).join(', ')}:\npgkeeper restart --pending`
-      : `unless that is intended, give every node the value of ${servers[0]?.name}:\npgkeeper set ${shellWord(`${name}=${first}`)}`,
+      : `unless that is intended, give every node the value of ${servers[0]?.name}${how}`,
   );
 }
