@@ -57,7 +57,10 @@ describe('init and join', { concurrency: false }, () => {
   /** A server that listens on no address, with its configuration outside the data directory as on Debian. */
   async function splitServer(host: SetupHost): Promise<string> {
     const etc = `${host.data}-etc`;
-    await postgres('initdb', '-D', host.data, '-N', '--auth=peer');
+    // As on hosts made from one image, these servers have the same system identifier.
+    const image = join(folder, 'image');
+    if (!existsSync(image)) await postgres('initdb', '-D', image, '-N', '--auth=peer');
+    execFileSync('cp', ['-a', image, host.data]);
     mkdirSync(etc);
     chownSync(etc, statSync(folder).uid, statSync(folder).gid);
     for (const name of ['postgresql.conf', 'pg_hba.conf', 'pg_ident.conf'])
@@ -148,6 +151,10 @@ describe('init and join', { concurrency: false }, () => {
     await ends(joinN1(n2, '--port', port(n2), '--name', 'n1'), 4, /name n1 belongs to the node at/);
     await ends(joinN1(n2, '--port', port(n2), '-D', `${n1.data}-etc/..`), 4, /not empty/);
     await ends(joinN1(n2, '--port', port(n1)), 4, /port \d+ is in use/);
+    await start(solo);
+    await ends(joinN1(n2, '--port', port(n2), '-D', solo.data, '--force'), 4, /another cluster/);
+    await postgres('pg_ctl', 'stop', '-D', solo.data);
+    await ends(joinN1(n2, '--password-file', join(folder, 'missing')), 2, /no such file[\s\S]*copy it/);
     assert.ok(!existsSync(n2.data));
   });
 
@@ -167,7 +174,7 @@ describe('init and join', { concurrency: false }, () => {
     await start(n3, etc);
     await ends(joinN1(n3, '-D', etc), 4, /unused server/);
     await n3.query('create table mine ()');
-    await ends(joinN1(n3, '-D', etc, '--force'), 4, /another cluster/);
+    await ends(joinN1(n3, '-D', etc, '--force'), 4, /of this cluster that is no standby/);
     await n3.query('drop table mine');
     await ends(joinN1(n3, '-D', etc, '--force'), 0, /the old data is in/);
     assert.deepEqual(await n3.query(takenOver), asOnMaster);

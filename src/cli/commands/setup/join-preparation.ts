@@ -80,7 +80,10 @@ async function decide(
   found.complete({}, 'this join');
   const isOfCluster =
     target.systemIdentifier === origin.systemIdentifier && readUnfinished(dataDirectory) === null;
-  const copies = !isOfCluster || (options.force === true && !isRunning(dataDirectory));
+  const runs = isRunning(dataDirectory);
+  // On hosts made from one image, an unused server has the same system identifier as the master.
+  const replacesUnused = runs && (await isUnused(directoryAt(options.dataDirectory), owner));
+  const copies = !isOfCluster || replacesUnused || (options.force === true && !runs);
   const registered = source.nodes.find(({ name }) => isSameName(name, options.name));
   const known = registered === undefined ? null : targetOf(registered.conninfo);
   const host = options.host ?? known?.calledHost ?? origin.ownAddress ?? '';
@@ -97,8 +100,6 @@ async function decide(
     registered?.conninfo ??
     withKeywords(source.master.conninfo, { host, hostaddr: null, port: String(port) });
 
-  const runs = isRunning(dataDirectory);
-  const replacesUnused = copies && runs && (await isUnused(directoryAt(options.dataDirectory), owner));
   const notes = copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : [];
   if (!copies)
     await found.gather(() => refuseUnfitStandby(options, target, source, registered !== undefined));
