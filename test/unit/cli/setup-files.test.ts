@@ -1,10 +1,13 @@
 /** The texts that `init` and `join` write: marked blocks, rules of pg_hba.conf, units and settings. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { lineOf, withRulesOf } from '../../../src/cli/commands/setup/hba-rules.js';
 import { sharedSettings } from '../../../src/cli/commands/setup/join-settings.js';
 import { withBlock, withoutBlock } from '../../../src/cli/commands/setup/marked-block.js';
+import { storePassword } from '../../../src/cli/commands/setup/password.js';
 import { workerUnit } from '../../../src/cli/commands/setup/unit-files.js';
 import { shippedFile } from '../../../src/cli/terminal/version.js';
 import { neededForMinority } from '../../../src/core/replication/sync-plan.js';
@@ -70,4 +73,19 @@ test('auto_sync asks for as many standbys as the largest minority has voters', (
     [1, 1, 1, 2, 2, 3],
   );
   assert.equal(needed(2, 3), 1);
+});
+
+test('a password file that the operator copied into place becomes private to the owner', (t) => {
+  const home = mkdtempSync(join(tmpdir(), 'pgkeeper-passfile-'));
+  t.after(() => rmSync(home, { recursive: true }));
+  const { uid, gid } = process.getuid?.() === 0 ? { uid: 4321, gid: 4321 } : statSync(home);
+  const [folder, file] = [join(home, '.pgkeeper'), join(home, '.pgkeeper', 'a.pgpass')];
+  mkdirSync(folder, { mode: 0o700 });
+  writeFileSync(file, '*:*:*:pgkeeper:secret\n', { mode: 0o644 });
+  storePassword({ name: 'pg', uid, gid, home }, file, 'pgkeeper', 'secret');
+  assert.deepEqual(
+    [statSync(folder).uid, statSync(file).uid, statSync(file).mode & 0o777],
+    [uid, uid, 0o600],
+  );
+  assert.equal(readFileSync(file, 'utf8'), '*:*:*:pgkeeper:secret\n');
 });

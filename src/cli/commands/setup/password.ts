@@ -4,8 +4,8 @@
  * one line in it must match every node.
  */
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, lchownSync, readFileSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../../postgres/passfile.js';
 import { replaceFile } from '../../../process/configuration-change.js';
 import { textOf } from '../../../process/text-of.js';
@@ -15,6 +15,7 @@ import { type SetupOptions, wrongUsage } from './options.js';
 import { giveTo, isRoot, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 
 export const workerRole = 'pgkeeper';
+const privateFolderName = '.pgkeeper';
 const longestPassword = 1000;
 const largestFile = 64 * 1024;
 
@@ -24,8 +25,8 @@ export function generatePassword(): string {
 
 /** A folder that outlives rewinds and copies of the data directory. */
 export function privateFolder(owner: ServerOwner, dataDirectory: string): string {
-  if (owner.home !== '' && mayWrite(owner, owner.home)) return join(owner.home, '.pgkeeper');
-  return isRoot() ? '/var/lib/pgkeeper' : join(dirname(dataDirectory), '.pgkeeper');
+  if (owner.home !== '' && mayWrite(owner, owner.home)) return join(owner.home, privateFolderName);
+  return isRoot() ? '/var/lib/pgkeeper' : join(dirname(dataDirectory), privateFolderName);
 }
 
 export function newPassfile(owner: ServerOwner, dataDirectory: string): string {
@@ -52,6 +53,10 @@ function passwordIn(file: string): string {
     const [line = ''] = text.split(/\r?\n/);
     return /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
   } catch (error) {
+    if (!existsSync(file))
+      throw wrongUsage(`--password-file ${file} cannot be read: this host has no such file`, [
+        'For pgkeeper join, copy it from the host on which pgkeeper init ran, and give the path of the copy.',
+      ]);
     throw wrongUsage(`--password-file ${file} cannot be read: ${messageOf(error)}`);
   }
 }
@@ -69,15 +74,19 @@ export function storedPassword(passfile: string, user: string): string | undefin
   return passwordFromFile(passfile, { host: '', calledHost: '', port: 0, database: '', user });
 }
 
-/** Adds the role's line to a password file, or replaces it. Other lines stay. */
+/**
+ * Adds the role's line to a password file, or replaces it. Other lines stay. The file is written even if it
+ * has that line: the operator may have copied it here as root, and libpq must be able to use it as the owner.
+ */
 export function storePassword(owner: ServerOwner, passfile: string, role: string, password: string): void {
-  if (storedPassword(passfile, role) === password) return;
   const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
   const start = `*:*:*:${escaped(role)}:`;
   const others = textOf(passfile)
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith(start));
-  makeFolderFor(owner, dirname(passfile));
+  const folder = dirname(passfile);
+  makeFolderFor(owner, folder);
+  if (isRoot() && basename(folder) === privateFolderName) lchownSync(folder, owner.uid, owner.gid);
   replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`);
   giveTo(owner, passfile);
 }
