@@ -5,6 +5,7 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  rmdirSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
@@ -38,6 +39,12 @@ export async function runningUnit(dataDirectory: string): Promise<string | null>
   const postmaster = await runningPostmaster(dataDirectory);
   const unit = postmaster === null ? null : unitInCgroup(textOf(`/proc/${postmaster.pid}/cgroup`));
   return isRoot() && unit?.startsWith('postgresql') === true ? unit : null;
+}
+
+/** Debian's unit of this server, if the server runs outside it because its worker started it. */
+export async function bypassedUnit(dataDirectory: string, configFile: string): Promise<string | null> {
+  const unit = debianUnit(configFile);
+  return unit === null || (await runningUnit(dataDirectory)) === unit ? null : unit;
 }
 
 export interface Services {
@@ -135,7 +142,11 @@ export function installedServices(dataDirectory: string): InstalledServices {
 
 export async function removeServices({ workers, files, server }: InstalledServices): Promise<void> {
   if (workers.length > 0) await systemctl('disable', '--now', ...workers);
-  for (const path of files) rmSync(path, { force: true });
+  for (const path of files) {
+    rmSync(path, { force: true });
+    const folder = dirname(path);
+    if (folder.endsWith('.d') && readdirSync(folder).length === 0) rmdirSync(folder);
+  }
   if (server !== null) writeFileSync(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
   await systemctl('daemon-reload');
 }

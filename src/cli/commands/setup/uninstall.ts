@@ -23,7 +23,7 @@ import { editFile, withoutBlock } from './marked-block.js';
 import { isRoot, ownerFor } from './owner.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
 import { removeFromAutoConf } from './server-settings.js';
-import { type InstalledServices, installedServices, removeServices } from './services.js';
+import { bypassedUnit, type InstalledServices, installedServices, removeServices } from './services.js';
 import { type Login, withSuperuser } from './superuser.js';
 
 export interface UninstallOptions {
@@ -58,7 +58,12 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
       ...localSteps(session, membership, directory, services, timeoutMs),
     ];
     const endsCluster = !membership.isStandby && membership.others.length > 0;
-    const notes = endsCluster ? [clusterNote(membership)] : [];
+    const unit =
+      services.workers.length > 0 ? await bypassedUnit(directory.path, directory.configFile) : null;
+    const notes = [
+      ...(endsCluster ? [clusterNote(membership)] : []),
+      ...(unit === null ? [] : [unitNote(unit)]),
+    ];
     showPlan(`Plan for the server in ${directory.path}:`, steps, notes);
     if (options.dryRun !== true) {
       if (endsCluster && options.yes !== true && process.stdin.isTTY) await confirm(membership.name);
@@ -91,6 +96,11 @@ async function withRegistrySession<T>(
 function clusterNote({ others }: Membership): string {
   const names = others.map(({ name }) => name).join(', ');
   return `this is the master, so automatic failover ends for ${names} too, and the events are deleted. To remove only this host, run pgkeeper switchover first`;
+}
+
+function unitNote(unit: string): string {
+  const cluster = unit.replace(/^postgresql@([\d.]+)-(.*)\.service$/, '$1 $2');
+  return `the server runs outside ${unit}, so systemctl does not control it. When a restart suits you, run: pg_ctlcluster ${cluster} stop && systemctl start ${unit}`;
 }
 
 function localSteps(
