@@ -34,7 +34,10 @@ export function neededForMinority({ voters }: Registry): number {
  */
 export function configuredNames({ settings, registry }: Keeper, file: string | null): string | null {
   if (file !== null || settings.autoSync !== true || registry === null) return file;
-  const hasStandby = registry.voters.filter(({ kind }) => kind === 'node').length > 1;
+  // A node that was removed keeps its vote for a while, but `*` no longer stands for it.
+  const stays = ({ kind, name }: Voter) =>
+    kind === 'node' && registry.nodes.some((node) => node.name === name);
+  const hasStandby = registry.voters.filter(stays).length > 1;
   return hasStandby ? `ANY ${neededForMinority(registry)} (*)` : null;
 }
 

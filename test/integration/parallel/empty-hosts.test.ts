@@ -171,27 +171,42 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
     }
   });
 
-  step('uninstall, on a standby, the master and the last standby, leaves working replication', async () => {
+  step('both standbys can leave, and one joins again as it is', async () => {
     const first = await master();
-    const standbys = hosts.filter((host) => host !== first);
-    const started = await first.query('select pg_postmaster_start_time()');
-    for (const host of [standbys[0], first, standbys[1]] as SetupHost[]) {
-      await succeeds(host.run(['uninstall', '-D', host.data]));
-      await until('the worker has ended', () => !host.workerRuns);
-    }
+    const standbys = hosts.filter((host) => host !== first) as [SetupHost, SetupHost];
+    for (const host of standbys) await succeeds(host.run(['uninstall', '-D', host.data]));
     await keepsEveryRow();
-    await first.query('create table after_uninstall ()');
-    for (const host of hosts) {
-      await until(`${host.name} has the table`, () => host.query('table after_uninstall'));
-      assert.deepEqual(await host.query('select slot_name from pg_replication_slots'), []);
-      assert.deepEqual(
-        await host.query("select name from pg_file_settings where name like 'pg_keeper%'"),
-        [],
-      );
-      const limit = "select setting from pg_file_settings where name = 'max_connections' and applied";
-      assert.deepEqual(await host.query(limit), [{ setting: '111' }]);
-    }
-    assert.deepEqual(await first.query("select to_regnamespace('pgkeeper') as schema"), [{ schema: null }]);
-    assert.deepEqual(await first.query('select pg_postmaster_start_time()'), started);
+    const { err } = await succeeds(
+      standbys[1].setUp('join', '--from', addressOf(first.name), '--password-file', passfile),
+    );
+    standbys[1].startWorker();
+    assert.match(err, /2 voters; commits wait for ANY 1/);
   });
+
+  step(
+    'uninstall, again on a standby, then on the master and the last standby, leaves working replication',
+    async () => {
+      const first = await master();
+      const standbys = hosts.filter((host) => host !== first);
+      const started = await first.query('select pg_postmaster_start_time()');
+      for (const host of [standbys[0], first, standbys[1]] as SetupHost[]) {
+        await succeeds(host.run(['uninstall', '-D', host.data]));
+        await until('the worker has ended', () => !host.workerRuns);
+      }
+      await keepsEveryRow();
+      await first.query('create table after_uninstall ()');
+      for (const host of hosts) {
+        await until(`${host.name} has the table`, () => host.query('table after_uninstall'));
+        assert.deepEqual(await host.query('select slot_name from pg_replication_slots'), []);
+        assert.deepEqual(
+          await host.query("select name from pg_file_settings where name like 'pg_keeper%'"),
+          [],
+        );
+        const limit = "select setting from pg_file_settings where name = 'max_connections' and applied";
+        assert.deepEqual(await host.query(limit), [{ setting: '111' }]);
+      }
+      assert.deepEqual(await first.query("select to_regnamespace('pgkeeper') as schema"), [{ schema: null }]);
+      assert.deepEqual(await first.query('select pg_postmaster_start_time()'), started);
+    },
+  );
 });

@@ -108,6 +108,11 @@ describe('init and join', { concurrency: false }, () => {
       ),
       [{ name: 'solo', cluster: "it's" }],
     );
+    const file = join(solo.data, 'postgresql.conf');
+    const own = solo.text('postgresql.conf');
+    writeFileSync(file, `${own}synchronous_standby_names = 'gone'\n`);
+    await ends(solo.run(['uninstall', '-D', solo.data]), 4, /commits would hang/);
+    writeFileSync(file, own);
     await ends(solo.run(['uninstall', '-D', solo.data]), 0);
     await postgres('pg_ctl', 'stop', '-D', solo.data);
   });
@@ -182,7 +187,20 @@ describe('init and join', { concurrency: false }, () => {
 
   test('join adopts a streaming standby without a restart', async () => {
     const source = `host=127.0.0.1 port=${port(n2)} user=pgkeeper passfile=${passfile}-n1`;
-    await postgres('pg_basebackup', '-d', source, '-D', n4.data, '-R', '-N', '-c', 'fast');
+    await postgres(
+      'pg_basebackup',
+      '-d',
+      source,
+      '-D',
+      n4.data,
+      '-R',
+      '-C',
+      '-S',
+      'cascade',
+      '-N',
+      '-c',
+      'fast',
+    );
     const own = n4.text('postgresql.conf').replace(/^(pg_keeper\.|# (BEGIN|END)).*\n/gm, '');
     ownFile(join(n4.data, 'postgresql.conf'), `${own}port = ${port(n4)}\n`);
     await start(n4);

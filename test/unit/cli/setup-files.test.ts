@@ -29,8 +29,15 @@ const rule = (user: string, method: string, more = {}) => ({
 });
 
 test('a rule is written as PostgreSQL reads it', () => {
-  const ldap = { address: 'fd00::', netmask: 'ffff:ffc0::', options: ['ldapprefix=cn=a b,'] };
-  assert.equal(lineOf(rule('a#b', 'ldap', ldap)), 'host all "a#b" fd00::/26 ldap ldapprefix="cn=a b,"');
+  const ldap = {
+    address: 'fd00::',
+    netmask: 'ffff:ffc0::',
+    options: ['ldaptls=true', 'ldapscope=2', 'ldapprefix=cn=a b,'],
+  };
+  assert.equal(
+    lineOf(rule('a#b', 'ldap', ldap)),
+    'host all "a#b" fd00::/26 ldap ldaptls=1 ldapprefix="cn=a b,"',
+  );
   assert.equal(lineOf(rule('u', 'md5', { netmask: '255.0.255.0' })), 'host all u 10.0.0.0 255.0.255.0 md5');
 });
 

@@ -186,7 +186,7 @@ function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
         null,
         'quorum',
         'there is only one voter: no node could take over',
-        'register its standbys: pgkeeper add-node NAME CONNINFO',
+        'run pgkeeper join on the other hosts, or register their standbys: pgkeeper add-node NAME CONNINFO',
       ),
     );
   if (areTwoNodes(voters) && mixed === null)

@@ -64,9 +64,11 @@ export function lineOf({
   const prefix = netmask === null ? null : prefixOf(netmask);
   const place = prefix === null ? [address, netmask] : [`${address}/${prefix}`];
   const lists = [database, user_name].map((names) => names.map(quoted).join(','));
-  const own = (options ?? []).map((option) =>
-    option.replace(/=(.*)$/s, (_, value: string) => `=${quoted(value)}`),
-  );
+  // The view shows a scope that is no option, and true where the file must have 1.
+  const written = (options ?? [])
+    .filter((option) => !option.startsWith('ldapscope='))
+    .map((option) => option.replace(/^(ldaptls|include_realm)=true$/, '$1=1'));
+  const own = written.map((option) => option.replace(/=(.*)$/s, (_, value: string) => `=${quoted(value)}`));
   return [type, ...lists, ...place, auth_method, ...own].filter((word) => word !== null).join(' ');
 }
 

@@ -17,6 +17,7 @@ export interface MasterFacts {
   readonly schema: InstalledSchema;
   readonly nodes: readonly { readonly name: string; readonly conninfo: string }[];
   readonly hasDblink: boolean;
+  readonly hasSlots: boolean;
   readonly roleHasPassword: boolean;
   /** The first mistake in the configuration files. A reload would have no effect, and a restart would fail. */
   readonly fileMistake: string | null;
@@ -26,6 +27,7 @@ const factsSql = `select pg_is_in_recovery() as "isStandby",
   (select json_object_agg(name, json_build_object('setting', setting, 'source', source, 'context', context))
     from pg_settings) as settings,
   exists (select from pg_available_extensions where name = 'dblink') as "hasDblink",
+  exists (select from pg_replication_slots) as "hasSlots",
   exists (select from pg_authid where rolname = $1 and rolpassword is not null) as "roleHasPassword",
   coalesce(
     (select format('%s line %s: %s', sourcefile, sourceline, error) from pg_file_settings
@@ -53,12 +55,14 @@ export interface LackingSettings {
 /** Enough for five nodes, a copy and a backup. It is also PostgreSQL's default. */
 const senders = 10;
 
-export function lackingSettings({ settings }: MasterFacts): LackingSettings {
+export function lackingSettings({ settings, hasSlots }: MasterFacts): LackingSettings {
   const is = (name: string, value: string): boolean => settings[name]?.setting === value;
   const needed: Record<string, string> = {};
   const wanted = Object.fromEntries(
     Object.entries(betterDefaults).filter(([name]) => settings[name]?.source === 'default'),
   );
+  // A limit would invalidate an existing slot that is further behind.
+  if (hasSlots) delete wanted['max_slot_wal_keep_size'];
   if (is('wal_level', 'minimal')) needed['wal_level'] = 'replica';
   for (const name of ['max_wal_senders', 'max_replication_slots'])
     if (Number(settings[name]?.setting) < senders / 2) needed[name] = String(senders);

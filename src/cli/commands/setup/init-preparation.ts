@@ -101,6 +101,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       : await runningPart(options, request, place, facts, dataDirectory);
   const { passfile, password } = await secretOf(options, owner, dataDirectory, earlier, facts);
   const settings = {
+    ...(options.service ? { 'pg_keeper.log_format': 'text' } : {}),
     ...earlier,
     ...part.settings,
     ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
@@ -265,6 +266,18 @@ async function runningPart(
   const keepsNames = names !== '' && facts.nodes.length === 0;
   if (keepsNames)
     notes.push(`synchronous_standby_names stays '${names}': give the standbys these names when they join`);
+  if (
+    names === '' &&
+    options.async !== true &&
+    facts.settings['synchronous_standby_names']?.source === 'configuration file'
+  )
+    notes.push(
+      "synchronous replication stays off while the configuration has synchronous_standby_names = ''; remove that line",
+    );
+  if (facts.hasSlots && current('max_slot_wal_keep_size') === '-1')
+    notes.push(
+      'this server has replication slots, so max_slot_wal_keep_size stays unlimited; a node that is down can fill the disks',
+    );
   const hasFiles = ['ssl_cert_file', 'ssl_key_file'].every((name) =>
     existsSync(resolve(dataDirectory, current(name))),
   );

@@ -8,6 +8,7 @@ import { targetOf } from '../../../postgres/connect.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../../process/data-directory.js';
+import { workerRuns } from '../../../process/single-worker.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 import { connect } from '../../connection/session.js';
 import { Refusals } from '../../terminal/refusals.js';
@@ -194,6 +195,8 @@ async function claimForCopy(
 ): Promise<readonly string[]> {
   const { dataDirectory, isEmpty, systemIdentifier } = target;
   if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
+  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
+    throw refused(`a worker runs on ${dataDirectory}`, ['Stop it first: systemctl stop pgkeeper.']);
   if (isEmpty) return [];
   if (
     systemIdentifier !== null &&

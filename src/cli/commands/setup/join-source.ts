@@ -39,6 +39,7 @@ export interface JoinSource {
   readonly settings: readonly FileSetting[];
   readonly rules: readonly HbaRule[];
   readonly standbyNames: string;
+  readonly slots: readonly string[];
 }
 
 /** Completes --from, which may be a bare HOST or HOST:PORT, with the role and database that `init` uses. */
@@ -110,9 +111,15 @@ export async function openSource(options: JoinOptions, stored: string | undefine
 async function masterConfiguration(
   { client }: Session,
   master: RegisteredNode,
-): Promise<Pick<JoinSource, 'settings' | 'rules' | 'standbyNames'>> {
-  const { rows } = await client.query<{ standby: boolean; names: string; settings: FileSetting[] | null }>(
+): Promise<Pick<JoinSource, 'settings' | 'rules' | 'standbyNames' | 'slots'>> {
+  const { rows } = await client.query<{
+    standby: boolean;
+    names: string;
+    slots: string[];
+    settings: FileSetting[] | null;
+  }>(
     `select pg_is_in_recovery() as standby, current_setting('synchronous_standby_names') as names,
+      array(select slot_name::text from pg_replication_slots) as slots,
       (select json_agg(json_build_object('name', ${fileSettingNameSql}, 'value', setting, 'file', sourcefile) order by seqno)
         from pg_file_settings where name is not null) as settings`,
   );
@@ -120,7 +127,12 @@ async function masterConfiguration(
     throw refused(`the cluster has no master: ${master.name} is a standby now`, [
       'pgkeeper explain shows why. Join when there is a master again.',
     ]);
-  return { settings: rows[0].settings ?? [], rules: await readRules(client), standbyNames: rows[0].names };
+  return {
+    settings: rows[0].settings ?? [],
+    rules: await readRules(client),
+    standbyNames: rows[0].names,
+    slots: rows[0].slots,
+  };
 }
 
 /** Runs `work` on the present master, which may have changed during a long copy. */

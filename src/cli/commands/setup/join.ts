@@ -6,6 +6,7 @@ import { holdNames } from '../../../core/model/types.js';
 import { targetOf } from '../../../postgres/connect.js';
 import { KeptSession } from '../../../postgres/kept-session.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
+import { lastValue } from '../../../process/configuration-file.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
@@ -165,8 +166,14 @@ function configure(
   writeSettings(configFile, folder, { ...settingsInBlock(configFile), ...settings });
   writeSetFile(configFile, clusterSettings(source.settings));
   if (!isNew) return;
+  // A standby that cascaded has a slot only on its former upstream server.
+  const slot = lastValue(ready.target.entries, 'primary_slot_name') ?? '';
+  const hasForeignSlot = slot !== '' && !source.slots.includes(slot);
   const upstream = withKeywords(source.master.conninfo, { dbname: null, application_name: name });
-  changeConfiguration(join(folder, 'postgresql.auto.conf'), { primary_conninfo: upstream });
+  changeConfiguration(join(folder, 'postgresql.auto.conf'), {
+    primary_conninfo: upstream,
+    ...(hasForeignSlot ? { primary_slot_name: '' } : {}),
+  });
 }
 
 function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {

@@ -2,6 +2,8 @@
 import { leadsNowhere } from '../../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { slotPrefix } from '../../../core/formats/slot-names.js';
+import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
+import { configuredStandbyNamesSql } from '../../../postgres/file-settings.js';
 import { migrateDown } from '../../../postgres/migrations.js';
 import { installedSchema } from '../../../postgres/schema-version.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
@@ -81,6 +83,7 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
     throw refused(`this server accepts writes, but the registry names ${master.name} as master`, [
       'pgkeeper check shows what is wrong. Uninstall once the cluster has one master.',
     ]);
+  if (!isStandby) await refuseHangingCommits(leaving.session);
   if (!isStandby) return masterSteps(leaving, schema === 'extension' || schema === 'migration');
   if (!isRegistered || master === undefined) return [];
   const toMaster = withKeywords(master.conninfo, { target_session_attrs: 'primary' });
@@ -95,6 +98,24 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
   return [
     { text: `remove ${name} from the registry on ${master.name}`, run: () => withSession(toMaster, remove) },
   ];
+}
+
+/** The value in the files comes back into force, and no worker adapts it to the standbys any more. */
+async function refuseHangingCommits({ client }: Session): Promise<void> {
+  const { rows } = await client.query<{ names: string | null; streaming: string[] }>(
+    `select (${configuredStandbyNamesSql('pg_file_settings')}) as names,
+      array(select application_name from pg_stat_replication where state = 'streaming') as streaming`,
+  );
+  const { names = null, streaming = [] } = rows[0] ?? {};
+  const parsed = parseStandbyNames(names ?? '');
+  if (parsed.kind !== 'parsed') return;
+  const isListed = (name: string): boolean =>
+    parsed.value.names.some((one) => one === '*' || isSameName(one, name));
+  if (streaming.filter(isListed).length >= parsed.value.needed) return;
+  throw refused(
+    `without pgkeeper, commits would hang: too few standbys stream for synchronous_standby_names = '${names}'`,
+    ['Change that setting in the configuration files of this server first, or start the missing standbys.'],
+  );
 }
 
 function masterSteps(leaving: Leaving, hasRegistry: boolean): readonly Step[] {

@@ -64,6 +64,10 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
   if (!(await hasSystemd())) throw refused('systemd does not run on this host', [withoutUnit]);
   if (!isRoot())
     throw refused("only root can install the worker's unit", ['Run this with sudo.', withoutUnit]);
+  if (installedServices(server.dataDirectory).files.includes('/etc/pgkeeper.env'))
+    throw refused('this server has a worker unit that was installed by hand', [
+      'Add --no-service to keep that unit.',
+    ]);
   const [runtime, script] = [process.execPath, realpathSync(process.argv[1] ?? '')];
   if (!succeedsAs(owner, runtime, [script, '--version']))
     throw refused(`the user ${owner.name} cannot run ${runtime} ${script}`, [
