@@ -1,13 +1,14 @@
 /**
  * Runs each command on the session that holds, or may take, a server's vote. A command that needs a master or
- * a standby checks the server's role again just before it acts. Any error here ends the session
- * (voter-sessions.ts).
+ * a standby checks the server's role again just before it acts. An error that is thrown here ends the
+ * session (voter-sessions.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
 import { activitySql } from './activity.js';
 import { proveHold } from './hold-proof.js';
+import { unlessLockTableIsFull } from './lock-table.js';
 import { shortRetryInterval } from './observation.js';
 import { isOperatorsLock, resumeLockClass } from './operator-lock.js';
 import { endPause, writeRequest } from './planned-work.js';
@@ -30,8 +31,10 @@ export async function runCommand(
 ): Promise<Answer> {
   switch (command.kind) {
     case 'observe':
-      if (command.wait !== undefined) await waitFor(session, command.wait);
-      return observe(session);
+      return unlessLockTableIsFull(session, async () => {
+        if (command.wait !== undefined) await waitFor(session, command.wait);
+        return observe(session);
+      });
     case 'renew':
       return renew(session);
     case 'try-vote':
@@ -73,11 +76,11 @@ export async function runCommand(
     case 'find-wal':
       return findWal(session, command.from);
     case 'read-wish':
-      return readWish(session);
+      return unlessLockTableIsFull(session, () => readWish(session));
     case 'read-failover-request':
       return readFailoverRequest(session);
     case 'report':
-      return report(session, command.events, command.state);
+      return (session.report ?? report)(session, command.events, command.state);
   }
 }
 

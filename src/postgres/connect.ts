@@ -7,6 +7,7 @@ import type { Duplex } from 'node:stream';
 import pg from 'pg';
 import { isSocketHost } from '../core/formats/conninfo-rules.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
+import { onDeadline } from './deadline.js';
 import { ConnectionError, classifyFailure, isSilence, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';
 import { type Encryption, ServerStream } from './server-stream.js';
@@ -207,12 +208,12 @@ export async function queryWithDeadline(
   values: readonly unknown[],
   deadlineMs: number,
 ): Promise<pg.QueryResult> {
-  let timer: NodeJS.Timeout | undefined;
+  let cancel = (): void => undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
+    cancel = onDeadline(deadlineMs, () => {
       discardClient(client);
       reject(new Error(`timeout: no answer in ${Math.round(deadlineMs)} ms`));
-    }, deadlineMs);
+    });
   });
   // Without values the text may hold several statements.
   const query = values.length === 0 ? client.query(text) : client.query(text, [...values]);
@@ -220,7 +221,7 @@ export async function queryWithDeadline(
   try {
     return await Promise.race([query, late]);
   } finally {
-    clearTimeout(timer);
+    cancel();
   }
 }
 

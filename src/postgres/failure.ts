@@ -129,6 +129,11 @@ function kindOfClientError(error: unknown, message: string): FailureKind {
   return /^SASL/.test(message) ? 'auth' : 'local';
 }
 
+/** The statement needed a lock, and the server's shared lock table had no room for it. */
+export function isLockTableFull(error: unknown): boolean {
+  return sqlStateOf(error) === '53200' && fieldOf(error, 'routine').includes('Lock');
+}
+
 export function classifyFailure(error: unknown): Failure {
   if (error instanceof AggregateError && error.errors.length > 0) return classifyFailure(error.errors[0]);
   const message = maskedMessageOf(error) || fieldOf(error, 'code');
@@ -136,7 +141,7 @@ export function classifyFailure(error: unknown): Failure {
   if (sqlState === '') return { kind: kindOfClientError(error, message), message };
   const routine = fieldOf(error, 'routine');
   const kind = kindOfServerError(sqlState, message, routine);
-  if (sqlState !== '53200' || !routine.includes('Lock')) return { kind, message };
+  if (!isLockTableFull(error)) return { kind, message };
   const advice = 'find the session that holds the locks in pg_locks, or raise max_locks_per_transaction';
   return { kind, message: `the server's lock table is full; ${advice} (${message})` };
 }

@@ -70,15 +70,23 @@ const walReceiverSql = `(select json_build_object('status', status, 'host', send
 export const progressSql = `with ${activitySql} select ${walReceiverSql} as wal_receiver, ${waitsForWalSql} as at_end,
   pg_last_wal_receive_lsn()::text as received, pg_last_wal_replay_lsn()::text as position`;
 
+/** The server's system identifier. pg_control is read only if `known`, an SQL text value, is null. */
+export const identifierSql = (known: string): string =>
+  `coalesce(${known}::text, (pg_control_system()).system_identifier::text)`;
+
 /**
- * $1 is the new application_name, which carries the worker's state. On a standby the received position is
- * read before the replayed one, so the greater of the two never overstates.
+ * $1 is the new application_name, which carries the worker's state. $2 is the system identifier, or null. On
+ * a standby the received position is read before the replayed one, so the greater of the two never
+ * overstates.
+ *
+ * The statement names no shared catalog, such as pg_database behind the view pg_replication_slots. A lock on
+ * one needs room in the lock table, which an application can fill.
  */
 export const observeSql = (withRegistry: boolean): string => `
 with ${activitySql}, ${replicationSql}
 select set_config('application_name', $1, false),
   pg_backend_pid() as pid,
-  (pg_control_system()).system_identifier::text as system_identifier,
+  ${identifierSql('$2')} as system_identifier,
   nullif(current_setting('pg_keeper.node_name', true), '') as node_name,
   r.recovering as in_recovery,
   case when r.recovering
@@ -101,7 +109,7 @@ select set_config('application_name', $1, false),
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
   coalesce(current_setting('pg_keeper.diverged', true), '') = 'on' as diverged,
   current_setting('wal_retrieve_retry_interval') = '${shortRetryInterval}' as retry_override,
-  (select json_agg(slot_name) from pg_replication_slots where ${usableSlot}) as slots,
+  (select json_agg(slot_name) from pg_get_replication_slots() where ${usableSlot}) as slots,
   (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint::text as started_at,
   extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000
     as birth_age_ms,

@@ -105,11 +105,12 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
   const { rows } = await session.client.query<ObservationRow>({
     name: session.schemaKnown ? 'poll' : 'poll_without_registry',
     text: observeSql(session.schemaKnown),
-    values: [session.applicationName()],
+    values: [session.applicationName(), session.systemIdentifier],
   });
   const row = rows[0];
   if (row === undefined) throw new CommandError('speaks', 'the poll returned no row');
   checkPid(session, row.pid);
+  session.systemIdentifier = row.system_identifier;
   session.isWritable = !row.in_recovery;
   const observation = withWholeRecords(session, joined(progress, row));
   return withForkPoint((sql, values) => session.client.query(sql, values), observation);
@@ -126,7 +127,12 @@ export async function observeBy(
   deadlineMs: number,
 ): Promise<Observation> {
   const progress = await queryWithDeadline(client, progressSql, [], deadlineMs);
-  const { rows } = await queryWithDeadline(client, observeSql(withRegistry), [applicationName], deadlineMs);
+  const { rows } = await queryWithDeadline(
+    client,
+    observeSql(withRegistry),
+    [applicationName, null],
+    deadlineMs,
+  );
   const observation = joined(progress.rows[0] as Progress, rows[0] as ObservationRow);
   return withForkPoint((sql, values) => queryWithDeadline(client, sql, values, deadlineMs), observation);
 }
@@ -150,10 +156,11 @@ export async function observeWitness(session: SessionContext, key: WitnessKey): 
   const { rows } = await session.client.query<WitnessRow>({
     name: session.schemaKnown ? 'poll' : 'poll_without_state',
     text: witnessSql(session.schemaKnown),
-    values: witnessValues(session.applicationName(), key, session.schemaKnown),
+    values: witnessValues(session.applicationName(), key, session.schemaKnown, session.systemIdentifier),
   });
   const row = rows[0];
   if (row === undefined) throw new CommandError('speaks', 'the poll of the witness returned no row');
   checkPid(session, row.pid);
+  session.systemIdentifier = row.system_identifier;
   return { kind: 'observed', observation: witnessObservation(row) };
 }

@@ -17,6 +17,8 @@ import type { Answer } from '../core/model/events.js';
 import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../core/model/reasons.js';
 import type { Voter } from '../core/model/types.js';
 import { messageOf } from '../text/error-text.js';
+import { classifyFailure, isLockTableFull } from './failure.js';
+import { unlessLockTableIsFull } from './lock-table.js';
 import { type RegistryJson, registryOf } from './observation.js';
 import { CommandError, lockTimeout, type SessionContext } from './session-context.js';
 import type { Database } from './tables.js';
@@ -75,10 +77,13 @@ async function holdersOf({ client }: SessionContext): Promise<string> {
   return `; the registry is locked by ${rows[0]?.holders ?? 'a transaction that has since finished'}`;
 }
 
-/** A write that can wait. Answers `busy` if the cluster state is locked, and the core retries later. */
+/**
+ * A write that can wait. Answers `busy` if the cluster state is locked or the lock table is full, and the core
+ * retries later.
+ */
 export async function writtenOrBusy(session: SessionContext, change: Change): Promise<Answer> {
   try {
-    return await writtenOnce(session, change);
+    return await unlessLockTableIsFull(session, () => writtenOnce(session, change));
   } catch (error) {
     if (isLockTimeout(error)) return { kind: 'busy' };
     throw error;
@@ -95,9 +100,12 @@ async function writtenOnce(session: SessionContext, change: Change): Promise<Ans
     return (await change(trx, await readRow(trx, true))) ?? (await readRow(trx));
   });
   // Read after the local commit: everything up to it is flushed.
-  const { rows } = await session.client.query<{ lsn: string }>(
-    'select pg_current_wal_flush_lsn()::text as lsn',
-  );
+  const { rows } = await session.client
+    .query<{ lsn: string }>('select pg_current_wal_flush_lsn()::text as lsn')
+    .catch((error: unknown) => {
+      // The change is committed, so no caller may answer `busy`.
+      throw isLockTableFull(error) ? new CommandError('speaks', messageOf(error)) : error;
+    });
   const registry = registryOf(json);
   if (registry === null) throw new CommandError('speaks', 'the cluster state has no registered node');
   return { kind: 'written', lsn: parseLsn(rows[0]?.lsn ?? '0/0'), registry };
@@ -137,8 +145,8 @@ export function syncColumns(sync: SyncRow) {
 export const nextVersion = sql<string>`version + 1`;
 
 /**
- * `canWait` means that the current synchronous set is good enough. A lock timeout then answers `busy` instead
- * of ending the session.
+ * `canWait` means that the current synchronous set is good enough. A lock timeout or a full lock table then
+ * answers `busy` instead of ending the session.
  */
 export async function writeSync(session: SessionContext, sync: SyncRow, canWait: boolean): Promise<Answer> {
   try {
@@ -150,6 +158,7 @@ export async function writeSync(session: SessionContext, sync: SyncRow, canWait:
     });
   } catch (error) {
     if (canWait && isLockTimeout(error)) return { kind: 'busy', detail: messageOf(error) };
+    if (canWait && isLockTableFull(error)) return { kind: 'busy', detail: classifyFailure(error).message };
     throw error;
   }
 }
@@ -198,18 +207,30 @@ function wallTimeOf(record: ReasonRecord): Date {
   return new Date(Date.now() - (performance.now() - record.at));
 }
 
-/** Writes a worker's events and its current state on the master, where everybody can read them. */
+type Reporter = Pick<SessionContext, 'client' | 'ownName'>;
+/** A value of synchronous_commit. */
+type Commit = 'off' | 'local';
+
+/** In a RETURNING clause, this applies to the commit of that statement only. */
+const committing = (commit: Commit) => sql`set_config('synchronous_commit', ${commit}, true)`.as('commit');
+
+/**
+ * Writes a worker's events and its current state on the master, where everybody can read them. By default it
+ * does not wait for the disk, because the session's next poll would wait too. No decision depends on a
+ * report, and the worker's log has the same events.
+ */
 export async function report(
-  session: SessionContext,
+  session: Reporter,
   events: readonly ReasonRecord[],
   state: string,
+  commit: Commit = 'off',
 ): Promise<Answer> {
   try {
     try {
-      await reportOnce(session, events, state);
+      await reportOnce(session, events, state, commit);
     } catch (error) {
       if (!isUnstorable(error)) throw error;
-      await reportOnce(session, events.map(inPlainText), state);
+      await reportOnce(session, events.map(inPlainText), state, commit);
     }
     return { kind: 'done' };
   } catch (error) {
@@ -260,14 +281,15 @@ const enteredAnew: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
 ]);
 
 async function reportOnce(
-  session: SessionContext,
+  session: Reporter,
   events: readonly ReasonRecord[],
   state: string,
+  commit: Commit,
 ): Promise<void> {
   const db = databaseOf(session);
   const node = session.ownName;
   const anew = events.some(({ code }) => enteredAnew.has(code));
-  await insertEvents(db, node, events);
+  await insertEvents(db, node, events, commit);
   await db
     .insertInto('node_state')
     .values({ name: node, state, since: sql`clock_timestamp()`, reported_at: sql`clock_timestamp()` })
@@ -280,6 +302,7 @@ async function reportOnce(
         reported_at: sql`excluded.reported_at`,
       }),
     )
+    .returning(committing(commit))
     .execute();
 }
 
@@ -290,13 +313,14 @@ export async function tell(
   events: readonly ReasonRecord[],
 ): Promise<void> {
   await client.query('set synchronous_commit = local');
-  await insertEvents(databaseOf({ client }), node, events);
+  await insertEvents(databaseOf({ client }), node, events, 'local');
 }
 
 async function insertEvents(
   db: Kysely<Database>,
   node: string,
   events: readonly ReasonRecord[],
+  commit: Commit,
 ): Promise<void> {
   if (events.length === 0) return;
   await db
@@ -311,5 +335,6 @@ async function insertEvents(
         details: JSON.stringify({ ...record.details, warning: isWarning(record.code) }),
       })),
     )
+    .returning(committing(commit))
     .execute();
 }

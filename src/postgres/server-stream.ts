@@ -11,6 +11,7 @@ import { isSocketHost } from '../core/formats/conninfo-rules.js';
 import { messageOf } from '../text/error-text.js';
 import { Authentication } from './authentication.js';
 import type { Keywords } from './connection-parameters.js';
+import { onDeadline } from './deadline.js';
 import { ConnectionError, protocolError } from './failure.js';
 import { forkFailure, headerBytes, MessageReader } from './message-reader.js';
 import type { Target } from './node-address.js';
@@ -53,8 +54,8 @@ export class ServerStream extends EventEmitter {
     if (ms !== null) {
       const late = (): void =>
         this.destroy(new Error(`timeout: the host did not accept the connection in ${Math.round(ms)} ms`));
-      const timer = setTimeout(late, ms);
-      for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(timer));
+      const cancel = onDeadline(ms, late);
+      for (const event of ['connect', 'close']) socket.once(event, cancel);
     }
     socket.once('connect', () => this.#guarded(() => this.#negotiate()));
     // A leading @ names a socket in Linux's abstract namespace.

@@ -1,6 +1,8 @@
 /** The state that the commands on a voter's session share, and the error by which they end that session. */
 import type pg from 'pg';
 import type { WitnessKey } from '../core/model/effects.js';
+import type { Answer } from '../core/model/events.js';
+import type { ReasonRecord } from '../core/model/reasons.js';
 import type { LinkFailure, Observation, Registry } from '../core/model/types.js';
 
 /** SQLSTATE insufficient_privilege. */
@@ -36,4 +38,13 @@ export interface SessionContext {
   noticeTo: string | null;
   /** The server was seen out of recovery. That cannot change while the session lasts. */
   isWritable: boolean;
+  /**
+   * The server's system identifier, from the first poll. It is read only once, because pg_control_system()
+   * waits while the server flushes pg_control.
+   */
+  systemIdentifier: string | null;
+  /** Writes a report on another connection. Null on every server except the local one. */
+  readonly report:
+    | ((session: SessionContext, events: readonly ReasonRecord[], state: string) => Promise<Answer>)
+    | null;
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps one session on each voter. Any error ends the session, because a vote must never survive in a session
- * whose state is unknown. commands.ts runs the commands.
+ * Keeps one session on each voter. commands.ts runs the commands. Any error that it throws ends the session,
+ * because a vote must never survive in a session whose state is unknown.
  */
 import type pg from 'pg';
 import { withKeywords } from '../core/formats/conninfo.js';
@@ -10,8 +10,10 @@ import type { Observation } from '../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../ports.js';
 import { runCommand } from './commands.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
+import { onDeadline } from './deadline.js';
 import { classifyFailure } from './failure.js';
 import { linkFailureOf } from './link-failure.js';
+import { LocalReports } from './local-reports.js';
 import { isUnderNotice } from './notices.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { witnessSessionPrefix } from './witness.js';
@@ -53,7 +55,7 @@ export function lockTimeoutMs(leaseTtlMs: number): number {
 
 /**
  * The settings of every voter session. Nothing may end the session before its lease ends, and no statement
- * may hang in it.
+ * may hang in it for longer than that.
  *
  * idle_session_timeout uses the wall clock, so it fires late if the voter's clock is set back. TCP keepalives
  * then end the session of a vote holder that is gone. No keepalives are sent while data is unacknowledged, so
@@ -61,7 +63,7 @@ export function lockTimeoutMs(leaseTtlMs: number): number {
  */
 function sessionSettingsSql(leaseTtlMs: number): string {
   const keepaliveSeconds = Math.ceil((2 * leaseTtlMs) / 1000) + 1;
-  return `set statement_timeout = ${Math.max(1000, Math.ceil(leaseTtlMs / 2))};
+  return `set statement_timeout = ${Math.max(1000, Math.ceil(leaseTtlMs))};
 set lock_timeout = ${lockTimeoutMs(leaseTtlMs)};
 set idle_session_timeout = 0;
 set tcp_keepalives_idle = ${keepaliveSeconds};
@@ -83,6 +85,7 @@ export class PostgresVoterSessions implements VoterSessions {
   readonly #sessions = new Map<string, Session>();
   readonly #closing = new Set<Promise<void>>();
   readonly #memories = new Map<string, SessionContext['memory']>();
+  readonly #reports = new LocalReports();
   #state = 'starting';
 
   constructor(options: SessionOptions, emit: Emit) {
@@ -104,7 +107,8 @@ export class PostgresVoterSessions implements VoterSessions {
 
   async #connect(session: Session, { conninfo, database, witness }: SessionRequest): Promise<void> {
     const base = conninfo ?? this.#options.ownConninfo;
-    const client = await openClient(database === null ? base : withKeywords(base, { dbname: database }), {
+    const target = database === null ? base : withKeywords(base, { dbname: database });
+    const client = await openClient(target, {
       applicationName: this.#applicationName(witness),
       connectTimeoutMs: this.#options.connectTimeoutMs(),
       startupTimeoutMs: this.#options.startupTimeoutMs(),
@@ -135,6 +139,11 @@ export class PostgresVoterSessions implements VoterSessions {
       backendPid: null,
       noticeTo: null,
       isWritable: false,
+      systemIdentifier: null,
+      report:
+        conninfo === null
+          ? (context, events, state) => this.#reports.send(context, target, events, state)
+          : null,
     };
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
   }
@@ -158,18 +167,16 @@ export class PostgresVoterSessions implements VoterSessions {
   command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
-    const timer = setTimeout(
-      () =>
-        this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`)),
-      deadlineMs,
+    const cancel = onDeadline(deadlineMs, () =>
+      this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`)),
     );
     runHeeding(session.context, command, deadlineMs, heed).then(
       (outcome) => {
-        clearTimeout(timer);
+        cancel();
         if (!session.ended) this.#emit({ kind: 'answer', voter, id, ...outcome });
       },
       (error: unknown) => {
-        clearTimeout(timer);
+        cancel();
         this.#lose(session, error);
       },
     );

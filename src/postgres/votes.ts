@@ -26,7 +26,7 @@ export async function renew(session: SessionContext): Promise<Answer> {
  */
 export async function tryVote(session: SessionContext, nodes: readonly string[]): Promise<Answer> {
   const { client, witness } = session;
-  const key = witness?.systemIdentifier ?? null;
+  const key = witness?.systemIdentifier ?? session.systemIdentifier;
   const prefix = witness === null ? 'pgk \\S+ ' : witnessSessionPrefix(witness);
   const ttlMs = Math.round(session.leaseTtlMs());
   const { rows } = await client.query<{ got: boolean }>(
@@ -99,8 +99,8 @@ const factsSql = `with ${activitySql},
     locks as materialized (select pid, classid::bigint, objid::bigint, objsubid from pg_locks where locktype = 'advisory' and granted),
     own as (select pid from locks where objsubid = 2 and classid = $4 and objid = $5),
     ours as (select * from pg_stat_activity where pg_get_userbyid(usesysid) = current_user and pid <> pg_backend_pid())
-  select (select count(*)::int from locks l, pg_control_system() c
-      where l.objsubid = 1 and (l.classid << 32) | l.objid = coalesce($1::bigint, c.system_identifier)) as holders,
+  select (select count(*)::int from locks l where l.objsubid = 1
+      and (l.classid << 32) | l.objid = (select coalesce($1::bigint, (pg_control_system()).system_identifier))) as holders,
     extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000 as age,
     array(select a.pid from ours a where a.pid in (select pid from own)
       or a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())

@@ -8,7 +8,8 @@
 import { parseLsn } from '../core/formats/lsn.js';
 import type { Command, WitnessKey } from '../core/model/effects.js';
 import type { Observation, WorkerTrace } from '../core/model/types.js';
-import { type RegistryJson, registryOf, workersSql } from './observation.js';
+import { activitySql } from './activity.js';
+import { identifierSql, type RegistryJson, registryOf, workersSql } from './observation.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { isWorkerSql } from './worker-role.js';
 
@@ -21,11 +22,15 @@ export function witnessSessionPrefix({ systemIdentifier }: WitnessKey): string {
   return `pgkw ${hex} `;
 }
 
-/** $1 = application_name, $2 = pattern of this cluster's workers, $3 and $4 = the key of its row. */
+/**
+ * $1 = application_name, $2 = pattern of this cluster's workers, $3 = the witness's own system identifier or
+ * null, $4 and $5 = the key of the cluster's row.
+ */
 export const witnessSql = (withRow: boolean): string => `
+with ${activitySql}
 select set_config('application_name', $1, false),
   pg_backend_pid() as pid,
-  (pg_control_system()).system_identifier::text as system_identifier,
+  ${identifierSql('$3')} as system_identifier,
   r.recovering as in_recovery,
   case when r.recovering then (pg_control_checkpoint()).timeline_id
     else ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end as timeline,
@@ -33,12 +38,17 @@ select set_config('application_name', $1, false),
   extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000
     as birth_age_ms,
   ${workersSql('$2')} as workers,
-  ${withRow ? "(select json_build_object('ballot', k.ballot, 'registry', k.registry) from pgkeeper_witness.kept k where k.system_identifier = $3 and k.token = $4)" : 'null::json'} as kept
+  ${withRow ? "(select json_build_object('ballot', k.ballot, 'registry', k.registry) from pgkeeper_witness.kept k where k.system_identifier = $4 and k.token = $5)" : 'null::json'} as kept
 from (select pg_is_in_recovery() as recovering offset 0) r`;
 
-export function witnessValues(applicationName: string, key: WitnessKey, withRow: boolean): string[] {
+export function witnessValues(
+  applicationName: string,
+  key: WitnessKey,
+  withRow: boolean,
+  ownIdentifier: string | null = null,
+): (string | null)[] {
   const row = withRow ? [key.systemIdentifier, key.token] : [];
-  return [applicationName, `^${witnessSessionPrefix(key)}(.*)$`, ...row];
+  return [applicationName, `^${witnessSessionPrefix(key)}(.*)$`, ownIdentifier, ...row];
 }
 
 export interface WitnessRow {

@@ -16,6 +16,8 @@ export function contextOf(client: pg.Client, changes: Partial<SessionContext> = 
     backendPid: null,
     noticeTo: null,
     isWritable: false,
+    systemIdentifier: null,
+    report: null,
     ...changes,
   };
 }
