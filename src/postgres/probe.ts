@@ -4,6 +4,7 @@
  */
 
 import type pg from 'pg';
+import { startupPolls } from '../core/model/types.js';
 import type { Emit, Probe } from '../ports.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
 import { classifyFailure, speaksProtocol } from './failure.js';
@@ -24,9 +25,13 @@ export class PostgresProbe implements Probe {
     );
   }
 
-  /** Any answer in PostgreSQL's protocol means that the server is alive, even "too many clients". */
+  /**
+   * Any answer in PostgreSQL's protocol means that the server is alive, even "too many clients". So does a
+   * slow answer: a busy server can need longer than `deadlineMs` for every new session.
+   */
   probeOwn(deadlineMs: number): void {
-    openClient(this.#ownConninfo, { applicationName: 'pgkeeper probe', connectTimeoutMs: deadlineMs }).then(
+    const bounds = { connectTimeoutMs: deadlineMs, startupTimeoutMs: startupPolls * deadlineMs };
+    openClient(this.#ownConninfo, { applicationName: 'pgkeeper probe', ...bounds }).then(
       (client) => {
         client.end().catch(() => undefined);
         this.#emit({ kind: 'own-probe', alive: true });

@@ -3,14 +3,12 @@
  */
 import { uptime } from 'node:os';
 import type { Clock } from '../ports.js';
+import { onDeadline } from '../postgres/deadline.js';
 
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   bootMs: () => uptime() * 1000,
-  wakeAt: (atMs, callback) => {
-    // Round up: setTimeout counts whole milliseconds, and the callback must not run early.
-    const timer = setTimeout(callback, Math.max(0, Math.ceil(atMs - performance.now())));
-    return () => clearTimeout(timer);
-  },
+  // Round up: timers count whole milliseconds, and the callback must not run early.
+  wakeAt: (atMs, callback) => onDeadline(Math.max(0, Math.ceil(atMs - performance.now())), callback),
 };

@@ -116,7 +116,7 @@ class ServerGuard {
     }
   }
 
-  #poll(): void {
+  #poll(hasReadAll = false): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
     if (this.#ending) return;
@@ -128,8 +128,10 @@ class ServerGuard {
     }
     if (this.#leavesWithServer && this.#isServerGone()) return this.#leave();
     const leftMs = Number(this.#order.atNs - process.hrtime.bigint()) / 1e6;
-    if (leftMs <= 0) void this.#endServer(this.#order.syncWished, Math.round(-leftMs));
-    else this.#timer = setTimeout(() => this.#poll(), Math.min(pollMs, Math.ceil(leftMs)));
+    if (leftMs > 0) this.#timer = setTimeout(() => this.#poll(), Math.min(pollMs, Math.ceil(leftMs)));
+    else if (hasReadAll) void this.#endServer(this.#order.syncWished, Math.round(-leftMs));
+    // If this process was delayed, a later deadline may be waiting in a socket. Nothing cancels this check.
+    else setImmediate(() => this.#poll(true));
   }
 
   #path(): string {

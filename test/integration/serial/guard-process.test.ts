@@ -90,6 +90,22 @@ describe('the guard process', {
     assert.ok(isFenced(data));
   });
 
+  test('a delayed guard reads the orders that have arrived before it kills', async () => {
+    const server = startServer();
+    const guard = startGuard();
+    order(guard, 60_000);
+    await until('the guard listens', () => readFileSync('/proc/net/unix', 'utf8').includes(socketAddress()));
+    guard.kill('SIGSTOP');
+    order(guard, 100);
+    order(guard, 60_000);
+    await delay(300);
+    guard.kill('SIGCONT');
+    await delay(500);
+    assert.ok(isAlive(server));
+    order(guard, 0);
+    await until('the server is killed', () => !isAlive(server));
+  });
+
   test('the guard also kills a server whose executable has a wrapper name', async () => {
     const server = startServer('.postgres-wrapped');
     const guard = startGuard();

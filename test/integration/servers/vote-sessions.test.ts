@@ -8,9 +8,12 @@ import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import { requestFailover } from '../../../src/cli/commands/failover.js';
+import type { ReasonRecord } from '../../../src/core/model/reasons.js';
+import { LocalReports } from '../../../src/postgres/local-reports.js';
 import { resumeLockClass } from '../../../src/postgres/operator-lock.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
+import { contextOf } from '../../support/session-context.js';
 import { VoteSession } from '../../support/vote-session.js';
 
 const servers = new RegistryServers();
@@ -49,6 +52,58 @@ afterEach(async () => {
   for (const client of clients.splice(0)) await client.end().catch(() => undefined);
 });
 after(() => servers.remove());
+
+describe('a busy master', { concurrency: false }, () => {
+  test('keeps its vote and can be polled while its lock table is full', async () => {
+    const session = await sessionTo('n1', 'n1');
+    await session.answer({ kind: 'observe' });
+    assert.equal(await session.isGranted(), true);
+    const hog = await clientOf('n1');
+    const fill = 'select count(pg_try_advisory_lock(g)) from generate_series(1, 100000) g';
+    for (let i = 0; i < 3; i++) await assert.rejects(hog.query(fill), { code: '53200' });
+    assert.equal((await session.answer({ kind: 'observe' })).kind, 'observed');
+    assert.equal((await session.answer({ kind: 'renew' })).kind, 'renewed');
+    const flags = { kind: 'write-flags', nextMaster: 'n2', syncNames: [] } as const;
+    assert.equal((await session.answer(flags)).kind, 'busy');
+    await hog.query('select pg_advisory_unlock_all()');
+    assert.equal((await session.answer(flags)).kind, 'written');
+    assert.equal(await (await sessionTo('n1', 'n2')).isGranted(), false);
+  });
+
+  const event = (voter: string): ReasonRecord => ({
+    code: 'node-back',
+    at: performance.now(),
+    epoch: 1,
+    details: { voter },
+    again: false,
+  });
+  const stored = async (voter: string) =>
+    (await servers.master.query(`select from pgkeeper.events where details->>'voter' = $1`, [voter])).length;
+
+  test('frees the session of its vote while a report waits, and stores the events once', async () => {
+    const session = contextOf(await clientOf('n1'));
+    const reports = new LocalReports();
+    const events = [event('slow')];
+    const send = async () => (await reports.send(session, conninfo('n1'), events, 'master:ready')).kind;
+    const locker = await clientOf('n1');
+    await locker.query('begin; lock table pgkeeper.events');
+    assert.deepEqual([await send(), await send()], ['busy', 'busy']);
+    assert.notEqual(session.backendPid, null, 'a statement reached the session of the vote');
+    await locker.query('commit');
+    await until('the report is written', async () => (await send()) === 'done');
+    assert.equal(await stored('slow'), 1);
+  });
+
+  test('reports on the session of its vote if another connection is refused', async () => {
+    const session = contextOf(await clientOf('n1'), { leaseTtlMs: () => 10_000 });
+    const refused = servers.master.conninfo('nobody');
+    const answer = await new LocalReports().send(session, refused, [event('refused')], 'master:ready');
+    assert.equal(answer.kind, 'done');
+    assert.equal(await stored('refused'), 1);
+    const { rows } = await session.client.query('show synchronous_commit');
+    assert.notDeepEqual(rows, [{ synchronous_commit: 'off' }], 'later commits are flushed');
+  });
+});
 
 describe('a vote', { concurrency: false }, () => {
   test('has one holder per server, whichever database it is requested in (A9)', async () => {
