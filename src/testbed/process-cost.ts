@@ -4,7 +4,11 @@ import { readFileSync } from 'node:fs';
 
 export interface ProcessCost {
   readonly cpuSeconds: number;
+  /** Of the child processes that have ended. */
+  readonly childCpuSeconds: number;
   readonly residentMb: number;
+  /** The part of `residentMb` that no file backs. */
+  readonly privateMb: number;
 }
 
 let ticksPerSecond = 0;
@@ -15,8 +19,14 @@ export function costOf(pid: number): ProcessCost {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
     .replace(/^.*\) /s, '')
     .split(' ');
-  // utime and stime are fields 14 and 15 of proc(5); the first two are cut off here.
-  const cpuSeconds = (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
-  const residentKb = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
-  return { cpuSeconds, residentMb: Number(residentKb ?? '0') / 1024 };
+  // The first two fields of proc(5) are cut off here. utime, stime, cutime and cstime are fields 14 to 17.
+  const seconds = (first: number) => (Number(fields[first]) + Number(fields[first + 1])) / ticksPerSecond;
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  const megabytes = (key: string) => Number(new RegExp(`${key}:\\s+(\\d+)`).exec(status)?.[1] ?? '0') / 1024;
+  return {
+    cpuSeconds: seconds(11),
+    childCpuSeconds: seconds(13),
+    residentMb: megabytes('VmRSS'),
+    privateMb: megabytes('RssAnon'),
+  };
 }

@@ -1,4 +1,4 @@
-/** One row of the benchmark's table. */
+/** The rows of the benchmark's two tables, and how they are printed. */
 
 export interface Figure {
   readonly name: string;
@@ -7,4 +7,59 @@ export interface Figure {
   readonly values: readonly number[];
   /** Decimal places in the table. Default: 2 for seconds, else 0. */
   readonly digits?: number;
+}
+
+/** Two series of times in ms, measured in turns. */
+export interface Ratio {
+  readonly name: string;
+  readonly values: readonly number[];
+  readonly baseName: string;
+  readonly base: readonly number[];
+  /** The ratio that the project aims for; null = none. */
+  readonly target: number | null;
+}
+
+export interface Results {
+  readonly ratios: Ratio[];
+  readonly figures: Figure[];
+}
+
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b);
+  const at = (index: number) => sorted[index] ?? Number.NaN;
+  return (at(Math.floor((sorted.length - 1) / 2)) + at(Math.floor(sorted.length / 2))) / 2;
+}
+
+function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
+  return [line(head), `${'|---'.repeat(head.length)}|`, ...rows.map(line)].join('\n');
+}
+
+export function ratioTable(ratios: readonly Ratio[]): string {
+  const ms = (value: number) => `${value.toFixed(0)} ms`;
+  return table(
+    ['time without writes', 'median', 'worst', 'compared with', 'its median', 'ratio', 'target', 'runs'],
+    ratios.map(({ name, values, baseName, base, target }) => [
+      name,
+      ms(median(values)),
+      ms(Math.max(...values)),
+      baseName,
+      ms(median(base)),
+      `**${(median(values) / median(base)).toFixed(1)}**`,
+      String(target ?? '-'),
+      String(values.length),
+    ]),
+  );
+}
+
+export function figureTable(figures: readonly Figure[]): string {
+  return table(
+    ['figure', 'unit', 'min', 'median', 'max', 'runs'],
+    figures.map(({ name, unit, values, digits = unit === 's' ? 2 : 0 }) => [
+      name,
+      unit,
+      ...[Math.min(...values), median(values), Math.max(...values)].map((value) => value.toFixed(digits)),
+      String(values.length),
+    ]),
+  );
 }

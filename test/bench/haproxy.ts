@@ -43,8 +43,8 @@ export async function measureHaproxy(
   const what = 'crash (SIGKILL): to the first acknowledged write';
   return [
     { name: `${what} through HAProxy`, unit: 'ms', values: runs.map((run) => run.directMs + run.extraMs) },
-    { name: '  directly, in the same runs', unit: 'ms', values: runs.map(({ directMs }) => directMs) },
-    { name: '  difference', unit: 'ms', values: runs.map(({ extraMs }) => extraMs) },
-    { name: '  acknowledged rows lost through HAProxy, all runs', unit: 'rows', values: [lost] },
+    { name: 'HAProxy: directly, in the same runs', unit: 'ms', values: runs.map(({ directMs }) => directMs) },
+    { name: 'HAProxy: difference', unit: 'ms', values: runs.map(({ extraMs }) => extraMs) },
+    { name: 'HAProxy: acknowledged rows lost, all runs', unit: 'rows', values: [lost] },
   ];
 }

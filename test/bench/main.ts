@@ -1,252 +1,147 @@
-/** `npm run bench`: measures a whole cluster over repeated runs on this machine. --help shows the options. */
+/** `npm run bench`: measures whole clusters over repeated runs on this machine. --help shows the options. */
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
-import { setTimeout as delay } from 'node:timers/promises';
 import { readArguments, wrongUsage } from '#arguments';
 import { findPostgres } from '../../src/process/find-postgres.js';
-import { TestCluster } from '../../src/testbed/cluster.js';
-import { type Failover, type Fault, failOver } from '../../src/testbed/failover.js';
-import { costOf } from '../../src/testbed/process-cost.js';
-import { until } from '../../src/testbed/until.js';
-import { auditWrites, createWritesTable, Writer } from '../../src/testbed/writer.js';
-import { atExit } from '../support/at-exit.js';
-import { program } from '../support/command-line.js';
-import { killGuards } from '../support/guards.js';
+import { messageOf } from '../../src/text/error-text.js';
+import { whyNoHosts } from '../support/hosts.js';
 import { whyMissing } from '../support/shipped-config.js';
-import type { Figure } from './figure.js';
+import { whyNoSlowLinks } from '../support/slow-link.js';
+import { type Figure, figureTable, type Results, ratioTable } from './figure.js';
 import { measureHaproxy } from './haproxy.js';
+import { measureCommits, measureIdle } from './idle.js';
+import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
 import { measureRoleChecks } from './role-checks.js';
+import { Site } from './site.js';
+
+/** By the name that --only takes. */
+const cases = {
+  crash: { runs: 7, what: 'SIGKILL for the master, against a failover by hand' },
+  switchover: { runs: 5, what: 'a planned switchover, against a failover by hand' },
+  freeze: { runs: 3, what: 'a silent master: the time beyond T, against a failover by hand' },
+  nodes5: { runs: 3, what: 'a crash with 5 nodes, against 3 nodes' },
+  nodes9: { runs: 3, what: 'a crash with 9 nodes, against 3 nodes' },
+  pgbench: { runs: 5, what: 'a crash under pgbench, against the same by hand' },
+  slow: { runs: 3, what: 'a crash with round trips of 20 ms, against the same by hand; needs root' },
+  idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
+  commits: { runs: 1, what: 'commits a second with and without workers' },
+  http: { runs: 1, what: 'the latency of GET /primary' },
+  haproxy: { runs: 5, what: 'what HAProxy adds to a crash' },
+} as const;
+type CaseName = keyof typeof cases;
 
 const usage = `npm run bench [-- options]
-  --only CASES      only these, with commas: crash, freeze, switchover, idle, http, haproxy
-  --runs N          failovers of each kind (default 20)
-  --freezes N       with a frozen host (default 5)
-  --switchovers N   (default 20)
-  --idle SECONDS    how long the cost of an idle cluster is measured (default 60)
-  --http SECONDS    how long role checks are sent (default 20)
+  --only CASES      only these cases, with commas
+  --runs N          runs of each case
+  --freezes N       runs of freeze alone
+  --switchovers N   runs of switchover alone
+  --idle SECONDS    the length of a run of idle (default 45)
+  --http SECONDS    the length of a run of http (default 10)
   --bin DIR         PostgreSQL's programs in DIR
-  --json FILE       writes the figures there too`;
+  --json FILE       writes every measured value there too
+
+Cases, with their default number of runs:
+${Object.entries(cases)
+  .map(([name, { runs, what }]) => `  ${name.padEnd(12)}${runs}  ${what}`)
+  .join('\n')}`;
 
 const { values } = readArguments({
   usage,
   numbers: ['runs', 'freezes', 'switchovers', 'idle', 'http'],
   options: {
-    runs: { type: 'string', default: '20' },
-    freezes: { type: 'string', default: '5' },
-    switchovers: { type: 'string', default: '20' },
-    idle: { type: 'string', default: '60' },
-    http: { type: 'string', default: '20' },
+    runs: { type: 'string' },
+    freezes: { type: 'string' },
+    switchovers: { type: 'string' },
+    idle: { type: 'string', default: '45' },
+    http: { type: 'string', default: '10' },
     only: { type: 'string' },
     bin: { type: 'string' },
     json: { type: 'string' },
   },
 });
 
-function quantiles(figure: Figure) {
-  const sorted = [...figure.values].sort((a, b) => a - b);
-  const at = (share: number) =>
-    sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? Number.NaN;
-  return { min: at(0), median: at(0.5), max: at(1), runs: sorted.length };
+const chosen = values.only?.split(',') ?? Object.keys(cases);
+for (const name of chosen)
+  if (!Object.hasOwn(cases, name)) wrongUsage(`--only: there is no case "${name}"`, usage);
+for (const name of ['runs', 'freezes', 'switchovers'] as const)
+  if (values[name]?.includes('.')) wrongUsage(`--${name} takes a whole number, not "${values[name]}"`, usage);
+
+/** 0 for a case that is left out. */
+function runsOf(name: CaseName): number {
+  if (!chosen.includes(name)) return 0;
+  if ((name === 'idle' || name === 'http') && Number(values[name]) === 0) return 0;
+  const own = name === 'freeze' ? values.freezes : name === 'switchover' ? values.switchovers : undefined;
+  return Number(own ?? values.runs ?? cases[name].runs);
 }
 
 const installation = findPostgres(values.bin ?? null);
+const site = new Site(installation);
+const results: Results = { ratios: [], figures: [] };
+const failures: string[] = [];
 
-async function withCluster<T>(
-  keepaliveTime: string,
-  run: (cluster: TestCluster, writer: Writer) => Promise<T>,
-): Promise<T> {
-  const cluster = new TestCluster({
-    nodes: 3,
-    installation,
-    program,
-    keepaliveTime,
-    keepaliveCount: 3,
-    syncNames: 'ANY 1 (n1, n2, n3)',
-  });
-  atExit(() => cluster.removeNow());
+/** A case that fails is reported, and the others still run. `whyNot` names what this machine lacks. */
+async function run(
+  names: readonly CaseName[],
+  measure: (runs: number) => Promise<Results | readonly Figure[]>,
+  whyNot: () => string | null = () => null,
+): Promise<void> {
+  const runs = Math.max(...names.map(runsOf));
+  if (runs === 0) return;
+  const why = whyNot();
+  if (why !== null) return void process.stderr.write(`!! NOT MEASURED: ${names.join(', ')}: ${why}\n`);
   try {
-    await cluster.create();
-    await createWritesTable(cluster.node('n1').server);
-    const following = new Writer({
-      servers: cluster.nodes.map(({ server }) => server),
-      number: 1,
-      pauseMs: 5,
-    });
-    try {
-      return await run(cluster, following);
-    } finally {
-      await following.stop();
-    }
+    const measured = await measure(runs);
+    if ('ratios' in measured) results.ratios.push(...measured.ratios);
+    results.figures.push(...('ratios' in measured ? measured.figures : measured));
+  } catch (error) {
+    failures.push(`!! FAILED: ${names.join(', ')}: ${messageOf(error)}`);
+    process.stderr.write(`${failures.at(-1)}\n${site.logs()}\n`);
   } finally {
-    await cluster.remove();
+    await site.clear();
   }
 }
 
-/**
- * Waits between faults until all servers can vote again. A server votes only once it has run for lease_ttl.
- */
-async function repeatFaults(fault: Fault, times: number, figures: Figure[]): Promise<void> {
-  if (times === 0) return;
-  const outages: number[] = [];
-  const steps = new Map<string, number[]>();
-  let lost = 0;
-  await withCluster('1s', async (cluster, writer) => {
-    writer.start();
-    await until('the client writes', () => writer.acknowledged.length > 20);
-    for (let run = 0; run < times; run++) {
-      await delay(3000);
-      const failover = await failOver(cluster, writer, fault);
-      outages.push(failover.outageMs);
-      collect(failover, steps);
-      process.stderr.write(`${fault} ${run + 1}/${times}: ${failover.outageMs.toFixed(0)} ms\n`);
-      if (fault === 'freeze') {
-        failover.oldMaster.worker.thaw();
-        failover.oldMaster.server.thaw();
-      }
-      await cluster.untilSettled(failover.newMaster.name);
-      lost += (await auditWrites([writer], failover.newMaster.server)).lost.length;
-    }
-  });
-  const what = fault === 'kill' ? 'crash (SIGKILL)' : 'freeze (SIGSTOP), T = 3000 ms';
-  figures.push({ name: `${what}: to the first acknowledged write`, unit: 'ms', values: outages });
-  for (const [step, measured] of steps) figures.push({ name: `  ${step}`, unit: 'ms', values: measured });
-  figures.push({ name: `${what}: acknowledged rows lost, all runs`, unit: 'rows', values: [lost] });
+async function roleChecks(runs: number): Promise<readonly Figure[]> {
+  const cluster = await site.managed();
+  site.startWriter(cluster);
+  const all: Figure[] = [];
+  for (let done = 0; done < runs; done++)
+    all.push(...(await measureRoleChecks(cluster, Number(values.http))));
+  return all.slice(0, all.length / runs).map((figure) => ({
+    ...figure,
+    values: all.filter(({ name }) => name === figure.name).flatMap((one) => one.values),
+  }));
 }
 
-/**
- * Measures switchovers with synchronous replication on: from the old master's last write to the new master's
- * first.
- */
-async function repeatSwitchovers(times: number, figures: Figure[]): Promise<void> {
-  if (times === 0) return;
-  const outages: number[] = [];
-  let lost = 0;
-  await withCluster('1s', async (cluster, writer) => {
-    writer.start();
-    await until('the client writes', () => writer.acknowledged.length > 20);
-    for (let run = 0; run < times; run++) {
-      await delay(3000);
-      const old = await cluster.master();
-      if (old === null) throw new Error('the cluster has no master');
-      const at = performance.now();
-      await old.server.query('select pgkeeper.switchover()');
-      const first = await until(
-        'another server acknowledges a write',
-        () => writer.firstSince(at, old.name),
-        60_000,
-      );
-      const last = writer.acknowledged.filter(({ server }) => server === old.name).at(-1);
-      outages.push(first.at - (last?.at ?? at));
-      process.stderr.write(`switchover ${run + 1}/${times}: ${outages.at(-1)?.toFixed(0)} ms\n`);
-      await cluster.untilSettled(first.server);
-      lost += (await auditWrites([writer], cluster.node(first.server).server)).lost.length;
-    }
-  });
-  figures.push({
-    name: 'switchover: last acknowledged write of the old master to the first of the new one',
-    unit: 'ms',
-    values: outages,
-  });
-  figures.push({ name: 'switchover: acknowledged rows lost, all runs', unit: 'rows', values: [lost] });
+async function throughHaproxy(runs: number): Promise<readonly Figure[]> {
+  const cluster = await site.managed();
+  return measureHaproxy(cluster, site.startWriter(cluster), runs);
 }
 
-function collect(failover: Failover, steps: Map<string, number[]>): void {
-  for (const { what, atMs } of failover.steps) steps.set(what, [...(steps.get(what) ?? []), atMs]);
-}
-
-/** Measures a settled cluster with default settings (keepalive 5 s x 3) and no writes. */
-async function idle(seconds: number, figures: Figure[]): Promise<void> {
-  await withCluster('5s', async (cluster) => {
-    await delay(5000);
-    const pids = cluster.nodes.map(({ worker }) => worker.pid ?? 0);
-    const before = pids.map((pid) => costOf(pid).cpuSeconds);
-    await delay(seconds * 1000);
-    const after = pids.map((pid) => costOf(pid));
-    const perMinute = after.map(({ cpuSeconds }, i) => ((cpuSeconds - (before[i] ?? 0)) * 60) / seconds);
-    figures.push({
-      name: 'worker of an idle cluster: CPU a minute (master, standby, standby)',
-      unit: 's',
-      values: perMinute,
-    });
-    figures.push({
-      name: 'worker: resident memory',
-      unit: 'MB',
-      values: after.map(({ residentMb }) => residentMb),
-    });
-  });
-}
-
-/** Measures what the workers cost a client: single-row commits per second, with and without them. */
-async function heartbeatCost(figures: Figure[]): Promise<void> {
-  await withCluster('1s', async (cluster, writer) => {
-    writer.start();
-    const rate = async () => {
-      const before = writer.acknowledged.length;
-      await delay(5000);
-      return (writer.acknowledged.length - before) / 5;
-    };
-    await delay(2000);
-    const withWorkers = await rate();
-    // Kill the guards too, or the master's guard would kill its server.
-    await Promise.all(cluster.nodes.map(({ worker }) => worker.stop()));
-    cluster.nodes.forEach(killGuards);
-    const without = await rate();
-    figures.push({
-      name: 'commits a second of one client, workers running',
-      unit: '1/s',
-      values: [withWorkers],
-    });
-    figures.push({ name: 'the same, workers stopped', unit: '1/s', values: [without] });
-  });
-}
-
-async function roleChecks(seconds: number, figures: Figure[]): Promise<void> {
-  if (seconds === 0) return;
-  await withCluster('1s', async (cluster, writer) => {
-    writer.start();
-    figures.push(...(await measureRoleChecks(cluster, seconds)));
-  });
-}
-
-async function throughHaproxy(times: number, figures: Figure[]): Promise<void> {
-  const why = whyMissing('haproxy');
-  if (why !== null) process.stderr.write(`!! NOT MEASURED: ${why}\n`);
-  if (times === 0 || why !== null) return;
-  await withCluster('1s', async (cluster, writer) => {
-    writer.start();
-    figures.push(...(await measureHaproxy(cluster, writer, times)));
-  });
-}
-
-const figures: Figure[] = [];
-/** By the name that --only takes. */
-const cases: Readonly<Record<string, () => Promise<void>>> = {
-  crash: () => repeatFaults('kill', Number(values.runs), figures),
-  freeze: () => repeatFaults('freeze', Number(values.freezes), figures),
-  switchover: () => repeatSwitchovers(Number(values.switchovers), figures),
-  idle: async () => {
-    if (values.idle === '0') return;
-    await idle(Number(values.idle), figures);
-    await heartbeatCost(figures);
-  },
-  http: () => roleChecks(Number(values.http), figures),
-  haproxy: () => throughHaproxy(Number(values.runs), figures),
-};
-const chosen = values.only?.split(',') ?? Object.keys(cases);
-for (const name of chosen)
-  if (!Object.hasOwn(cases, name))
-    wrongUsage(`--only: there is no case "${name}". The cases are ${Object.keys(cases).join(', ')}`, usage);
-for (const name of chosen) await cases[name]?.();
+await run(['crash', 'switchover', 'freeze'], () =>
+  measureThreeNodes(site, {
+    crash: runsOf('crash'),
+    switchover: runsOf('switchover'),
+    freeze: runsOf('freeze'),
+  }),
+);
+await run(['nodes5'], (runs) => measureManyNodes(site, 5, 1.5, runs));
+await run(['nodes9'], (runs) => measureManyNodes(site, 9, 3, runs));
+await run(['pgbench'], (runs) => measureUnderPgbench(site, runs));
+await run(
+  ['slow'],
+  (runs) => measureSlowLinks(site, runs),
+  () => whyNoHosts() ?? whyNoSlowLinks(),
+);
+await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));
+await run(['commits'], (runs) => measureCommits(site, runs));
+await run(['http'], roleChecks);
+await run(['haproxy'], throughHaproxy, () => whyMissing('haproxy'));
 
 const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB, PostgreSQL ${installation.version}, Node.js ${process.version}`;
-console.log(`\n${machine}; three servers, workers and the client on this one machine\n`);
-console.log('| figure | unit | min | median | max | runs |\n|---|---|---|---|---|---|');
-for (const figure of figures) {
-  const { min, median, max, runs } = quantiles(figure);
-  const text = (value: number) => value.toFixed(figure.digits ?? (figure.unit === 's' ? 2 : 0));
-  console.log(
-    `| ${figure.name} | ${figure.unit} | ${text(min)} | ${text(median)} | ${text(max)} | ${runs} |`,
-  );
-}
-if (values.json !== undefined) writeFileSync(values.json, JSON.stringify({ machine, figures }, null, 2));
-process.exit(0);
+console.log(`\nMeasured on ${machine}. All servers, workers and clients share this machine.`);
+if (results.ratios.length > 0) console.log(`\n${ratioTable(results.ratios)}`);
+if (results.figures.length > 0) console.log(`\n${figureTable(results.figures)}`);
+for (const failure of failures) console.log(`\n${failure}`);
+if (values.json !== undefined) writeFileSync(values.json, JSON.stringify({ machine, ...results }, null, 2));
+process.exit(failures.length === 0 ? 0 : 1);

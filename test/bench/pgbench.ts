@@ -1,0 +1,32 @@
+/** Load from pgbench, for a crash on a busy machine. */
+import { execFile, spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { TestServer } from '../../src/testbed/server.js';
+
+export const pgbenchClients = 16;
+
+const programOf = (server: TestServer) => join(server.installation.binDirectory, 'pgbench');
+
+export async function createPgbenchTables(master: TestServer): Promise<void> {
+  await promisify(execFile)(programOf(master), ['-i', '-q', '-s', '2', master.conninfo()]);
+}
+
+/** Keeps pgbench running while `work` runs, or until `master` dies. */
+export async function underPgbench<T>(master: TestServer, work: () => Promise<T>): Promise<T> {
+  // With -N the clients do not queue for the two rows of pgbench_branches.
+  const args = ['-n', '-N', '-c', String(pgbenchClients), '-T', '600', master.conninfo()];
+  const child = spawn(programOf(master), args, { stdio: ['ignore', 'ignore', 'pipe'] });
+  let errors = '';
+  child.stderr.on('data', (text: Buffer) => {
+    errors += text.toString();
+  });
+  try {
+    const result = await work();
+    // pgbench exits with 1 if it cannot start, and with 2 if its server dies.
+    if (child.exitCode === 1) throw new Error(`pgbench did not run: ${errors}`);
+    return result;
+  } finally {
+    child.kill();
+  }
+}

@@ -1,0 +1,109 @@
+/** Creates the clusters of one benchmark case, and removes them afterwards. */
+
+import { shortRetryInterval } from '../../src/postgres/observation.js';
+import type { PostgresInstallation } from '../../src/process/find-postgres.js';
+import { type ClusterOptions, TestCluster } from '../../src/testbed/cluster.js';
+import { createWritesTable, Writer } from '../../src/testbed/writer.js';
+import { atExit } from '../support/at-exit.js';
+import { program } from '../support/command-line.js';
+import { Hosts } from '../support/hosts.js';
+import { preparedServers } from '../support/prepared-servers.js';
+
+export interface Layout {
+  /** Default: 3. */
+  readonly nodes?: number;
+  /** Default: 1 s, which makes T = 3 s. */
+  readonly keepaliveTime?: string;
+  /** The round trip between two nodes. The client's is half of it. Default: all nodes are on loopback. */
+  readonly roundTripMs?: number;
+}
+
+export const failoverTimeMs = 3000;
+
+const namesOf = ({ nodes = 3 }: Layout) => Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+
+export class Site {
+  readonly #installation: PostgresInstallation;
+  readonly #clusters: TestCluster[] = [];
+  readonly #hosts: Hosts[] = [];
+  readonly #writers: Writer[] = [];
+
+  constructor(installation: PostgresInstallation) {
+    this.#installation = installation;
+    atExit(() => {
+      for (const cluster of this.#clusters) cluster.removeNow();
+      for (const hosts of this.#hosts) hosts.remove();
+    });
+  }
+
+  /** A settled cluster with workers and synchronous replication. n1 is its master. */
+  async managed(layout: Layout = {}): Promise<TestCluster> {
+    const cluster = await this.#cluster(layout, {
+      keepaliveTime: layout.keepaliveTime ?? '1s',
+      syncNames: `ANY 1 (${namesOf(layout).join(', ')})`,
+    });
+    await cluster.create();
+    await createWritesTable(cluster.node('n1').server);
+    return cluster;
+  }
+
+  /** The same servers without workers. They retry streaming as often as pgkeeper makes them in a failover. */
+  async unmanaged(layout: Layout = {}): Promise<TestCluster> {
+    const names = namesOf(layout);
+    const cluster = await this.#cluster(layout, {
+      settings: {
+        synchronous_standby_names: `ANY 1 (${names.join(', ')})`,
+        wal_retrieve_retry_interval: shortRetryInterval,
+      },
+    });
+    await cluster.options.makeServers?.(cluster, names);
+    await createWritesTable(cluster.node('n1').server);
+    return cluster;
+  }
+
+  /** Starts a client that writes to the master of `cluster`, with a pause of 5 ms after each write. */
+  startWriter(cluster: TestCluster): Writer {
+    const servers = cluster.nodes.map(({ server }) => server);
+    // The number 2 is taken by the client that writes through HAProxy.
+    const writer = new Writer({ servers, number: this.#writers.length + 3, pauseMs: 5 });
+    this.#writers.push(writer);
+    writer.start();
+    return writer;
+  }
+
+  /** The last log lines of every cluster, for the report of a failed case. */
+  logs(): string {
+    return this.#clusters.map((cluster) => cluster.logs(40)).join('\n\n');
+  }
+
+  async clear(): Promise<void> {
+    for (const writer of this.#writers.splice(0)) await writer.stop();
+    for (const cluster of this.#clusters) await cluster.remove();
+    this.#clusters.length = 0;
+    for (const hosts of this.#hosts.splice(0)) hosts.remove();
+  }
+
+  async #cluster(layout: Layout, options: Partial<ClusterOptions>): Promise<TestCluster> {
+    const names = namesOf(layout);
+    const hosts = layout.roundTripMs === undefined ? null : await this.#slowHosts(names, layout.roundTripMs);
+    const cluster = new TestCluster({
+      nodes: names.length,
+      installation: this.#installation,
+      program,
+      ...preparedServers(),
+      ...(hosts === null ? {} : { placeOf: (name) => hosts.placeOf(name) }),
+      ...options,
+    });
+    this.#clusters.push(cluster);
+    return cluster;
+  }
+
+  async #slowHosts(names: readonly string[], roundTripMs: number): Promise<Hosts> {
+    const hosts = new Hosts(names);
+    this.#hosts.push(hosts);
+    hosts.create();
+    // A round trip crosses the links of two hosts, each in both directions.
+    for (const name of names) await hosts.slow(name, { delayMs: roundTripMs / 4 });
+    return hosts;
+  }
+}

@@ -1,0 +1,103 @@
+/** Measures failovers and switchovers of one cluster with workers, and checks each for lost rows. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { TestCluster, TestNode } from '../../src/testbed/cluster.js';
+import { type Fault, failOver } from '../../src/testbed/failover.js';
+import { until } from '../../src/testbed/until.js';
+import { auditWrites, type Writer } from '../../src/testbed/writer.js';
+import type { Figure } from './figure.js';
+import { underPgbench } from './pgbench.js';
+import type { Site } from './site.js';
+
+/** How long the client writes before each fault. */
+export const writingMs = 1000;
+/** The least time between two faults. A restarted server votes only once it has run for lease_ttl. */
+const restMs = 3000;
+
+export class WithPgkeeper {
+  readonly #site: Site;
+  readonly #cluster: TestCluster;
+  /** Of the crashes: ms from the kill to each step. */
+  readonly #steps = new Map<string, number[]>();
+  #settledAt = performance.now();
+  #lostRows = 0;
+  #announcedWins = 0;
+
+  constructor(site: Site, cluster: TestCluster) {
+    this.#site = site;
+    this.#cluster = cluster;
+  }
+
+  /** Acknowledged rows that a new master lacked, in all runs. */
+  get lostRows(): number {
+    return this.#lostRows;
+  }
+
+  /** How many crashes made the announced next master the master. */
+  get announcedWins(): number {
+    return this.#announcedWins;
+  }
+
+  crashSteps(): readonly Figure[] {
+    return [...this.#steps].map(([what, values]) => ({ name: `crash: ${what}`, unit: 'ms', values }));
+  }
+
+  /** From the kill to the first acknowledged write. */
+  async crash(isBusy = false): Promise<number> {
+    const master = await this.#restedMaster();
+    const run = () => this.#failOver(master, 'kill');
+    return isBusy ? underPgbench(master.server, run) : run();
+  }
+
+  /** From SIGSTOP for the server and its worker to the first acknowledged write. */
+  async freeze(): Promise<number> {
+    return this.#failOver(await this.#restedMaster(), 'freeze');
+  }
+
+  /** From the old master's last acknowledged write to the new master's first. */
+  async switchover(): Promise<number> {
+    const old = await this.#restedMaster();
+    const writer = await this.#writing();
+    const at = performance.now();
+    await old.server.query('select pgkeeper.switchover()');
+    const first = await until('another server acknowledges a write', () => writer.firstSince(at, old.name));
+    const last = writer.acknowledged.findLast(({ server }) => server === old.name);
+    await this.#settle(writer, this.#cluster.node(first.server));
+    return first.at - (last?.at ?? at);
+  }
+
+  async #failOver(master: TestNode, fault: Fault): Promise<number> {
+    const writer = await this.#writing();
+    const [announced] = await master.server.poll<{ name: string }>(
+      'select name from pgkeeper.node_info where is_nextmaster',
+    );
+    const { newMaster, outageMs, steps } = await failOver(this.#cluster, writer, fault, 60_000);
+    if (fault === 'freeze') {
+      master.worker.thaw();
+      master.server.thaw();
+    } else {
+      if (announced?.name === newMaster.name) this.#announcedWins += 1;
+      for (const { what, atMs } of steps) this.#steps.set(what, [...(this.#steps.get(what) ?? []), atMs]);
+    }
+    await this.#settle(writer, newMaster);
+    return outageMs;
+  }
+
+  async #restedMaster(): Promise<TestNode> {
+    await delay(Math.max(0, this.#settledAt + restMs - writingMs - performance.now()));
+    return until('there is a master', () => this.#cluster.master());
+  }
+
+  async #writing(): Promise<Writer> {
+    const writer = this.#site.startWriter(this.#cluster);
+    await delay(writingMs);
+    await until('the client writes', () => writer.acknowledged.length > 0);
+    return writer;
+  }
+
+  async #settle(writer: Writer, master: TestNode): Promise<void> {
+    await this.#cluster.untilSettled(master.name);
+    this.#settledAt = performance.now();
+    await writer.stop();
+    this.#lostRows += (await auditWrites([writer], master.server)).lost.length;
+  }
+}
