@@ -3,7 +3,7 @@
  * There is no detection and no vote, and the sessions are open beforehand.
  */
 import { rmSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
+import { join } from 'node:path';
 import type pg from 'pg';
 import { keeperRole, type TestCluster } from '../../src/testbed/cluster.js';
 import { releaseMemory } from '../../src/testbed/leftovers.js';
@@ -11,7 +11,7 @@ import type { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { underPgbench } from './pgbench.js';
 import type { Site } from './site.js';
-import { writingMs } from './with-pgkeeper.js';
+import { warmUp } from './warm-up.js';
 
 const boundMs = 3000;
 const tries = 5;
@@ -45,9 +45,8 @@ export class ByHand {
     const old = this.#master;
     const [next, other] = await this.#standbysByPosition();
     const [onNext, onOther] = await Promise.all([next.connect(), other.connect()]);
-    const writer = this.#site.startWriter(this.#cluster);
+    const writer = await warmUp(this.#site, this.#cluster, old);
     try {
-      await delay(writingMs);
       const at = performance.now();
       old.kill();
       await Promise.all([onNext.query('select pg_promote(false)'), repoint(onOther, other, next)]);
@@ -88,6 +87,8 @@ export class ByHand {
       await until(`${name} has ended`, () => !server.isRunning());
       releaseMemory(server.dataDirectory);
       rmSync(server.dataDirectory, { recursive: true });
+      // The killed postmaster may still be a zombie, which keeps the lock of its socket valid.
+      rmSync(join(server.folder, `.s.PGSQL.${server.port}.lock`), { force: true });
       await server.copyOf(master, keeperRole);
       await server.start();
     }

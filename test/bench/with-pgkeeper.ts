@@ -7,9 +7,8 @@ import { auditWrites, type Writer } from '../../src/testbed/writer.js';
 import type { Figure } from './figure.js';
 import { underPgbench } from './pgbench.js';
 import type { Site } from './site.js';
+import { warmUp, writingMs } from './warm-up.js';
 
-/** How long the client writes before each fault. */
-export const writingMs = 1000;
 /** The least time between two faults. A restarted server votes only once it has run for lease_ttl. */
 const restMs = 3000;
 
@@ -56,7 +55,7 @@ export class WithPgkeeper {
   /** From the old master's last acknowledged write to the new master's first. */
   async switchover(): Promise<number> {
     const old = await this.#restedMaster();
-    const writer = await this.#writing();
+    const writer = await warmUp(this.#site, this.#cluster, old.server);
     const at = performance.now();
     await old.server.query('select pgkeeper.switchover()');
     const first = await until('another server acknowledges a write', () => writer.firstSince(at, old.name));
@@ -66,7 +65,7 @@ export class WithPgkeeper {
   }
 
   async #failOver(master: TestNode, fault: Fault): Promise<number> {
-    const writer = await this.#writing();
+    const writer = await warmUp(this.#site, this.#cluster, master.server);
     const [announced] = await master.server.poll<{ name: string }>(
       'select name from pgkeeper.node_info where is_nextmaster',
     );
@@ -85,13 +84,6 @@ export class WithPgkeeper {
   async #restedMaster(): Promise<TestNode> {
     await delay(Math.max(0, this.#settledAt + restMs - writingMs - performance.now()));
     return until('there is a master', () => this.#cluster.master());
-  }
-
-  async #writing(): Promise<Writer> {
-    const writer = this.#site.startWriter(this.#cluster);
-    await delay(writingMs);
-    await until('the client writes', () => writer.acknowledged.length > 0);
-    return writer;
   }
 
   async #settle(writer: Writer, master: TestNode): Promise<void> {
