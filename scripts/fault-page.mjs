@@ -38,6 +38,9 @@ master, and synchronous replication must be as configured.
 Run one file with \`npm run faults -- cuts\`, and one case with \`npm run faults -- --case 'a standby crashes'\`. The suite needs root,
 iproute2, nftables, perl and a C compiler. It reports a missing tool and skips the cases that need it.
 
+The saturation case runs three busy loops for each processor, \`dd conv=fsync\` of 1.5 GB over and over, and \`pgbench -i -s 30\` and
+\`-c 32\` in turn. T is 3 s. It needs 12 GB in /var/tmp, and lasts for 60 s or for \`PGKEEPER_SATURATION_SECONDS\`.
+
 | column | meaning |
 |---|---|
 | lost | Acknowledged rows that the final master does not have. Must be 0 while synchronous replication is on. |
