@@ -88,6 +88,29 @@ function started(program: string, args: readonly string[], options: SpawnOptions
   }
 }
 
+/**
+ * Starts a program that this process talks to through stdin and stdout, and that does not keep it alive.
+ * Returns null, or a child whose pipes close, if the program cannot be started.
+ */
+export function startResident(
+  program: string,
+  args: readonly string[],
+  asOwnerOf: string,
+): ChildProcess | null {
+  const identity = identityOf(asOwnerOf);
+  const call = switched(program, args, identity);
+  const child = started(call.program, call.args, {
+    ...call.identity,
+    cwd: '/',
+    env: environmentFor({ deadlineMs: null, asOwnerOf }, identity.uid !== undefined),
+    stdio: ['pipe', 'pipe', 'ignore'],
+    detached: true,
+  });
+  if (typeof child === 'string') return null;
+  child.on('error', () => child.stdout?.destroy()).unref();
+  return child;
+}
+
 /** Never rejects: a program that cannot be started is a result too. */
 export function runProgram(
   program: string,

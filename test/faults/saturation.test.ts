@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import type { FaultScene } from '../support/fault-scene.js';
-import { faultSuite } from '../support/fault-suite.js';
+import { type Case, faultSuite } from '../support/fault-suite.js';
 import { Saturation, whyNoSaturation } from '../support/saturation.js';
 
 const seconds = Number(process.env['PGKEEPER_SATURATION_SECONDS'] ?? 60);
@@ -43,31 +43,35 @@ async function fillLockTable({ server }: TestNode, ms: number): Promise<void> {
   }
 }
 
-faultSuite(
-  'a greedy application on three hosts',
-  // T is 3 s, however slow the machine is.
-  { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)', keepaliveTime: '1s', keepaliveCount: 3 },
-  (step) => {
-    for (const where of ['the master', 'every server'] as const) {
-      step(`lock table of ${where} full for 8 s`, {}, async (scene) => {
-        const nodes = where === 'the master' ? [scene.master] : scene.cluster.nodes;
-        await undisturbed(scene, async () => {
-          await Promise.all(nodes.map((node) => fillLockTable(node, 8000)));
-          await until('the master accepts a connection', () => scene.master.server.query('select'));
-        });
-        assert.equal(scene.decided('server-lost'), 0, 'every worker kept its local session');
-        assert.equal(scene.decided('lease-lapsed'), 0, 'the master kept its lease');
-        return { master: 'same', codes: [] };
-      });
-    }
+function saturation(step: Case): void {
+  step('processors and disk saturated', { whyNot: whyNoSaturation(disk) }, async (scene) => {
+    await undisturbed(scene, async () => {
+      const load = new Saturation(scene.cluster.folder, scene.master.server);
+      await delay(seconds * 1000).finally(() => load.end());
+      assert.deepEqual(load.failures, [], 'the application saw no error');
+    });
+    return { master: 'same', codes: [] };
+  });
+}
 
-    step('processors and disk saturated', { whyNot: whyNoSaturation(disk) }, async (scene) => {
+/** T is 3 s, however slow the machine is. */
+const cluster = { nodes: 3, keepaliveTime: '1s', keepaliveCount: 3 };
+
+faultSuite('a greedy application without synchronous replication', { ...cluster, syncNames: '' }, saturation);
+
+faultSuite('a greedy application on three hosts', { ...cluster, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
+  for (const where of ['the master', 'every server'] as const) {
+    step(`lock table of ${where} full for 8 s`, {}, async (scene) => {
+      const nodes = where === 'the master' ? [scene.master] : scene.cluster.nodes;
       await undisturbed(scene, async () => {
-        const load = new Saturation(scene.cluster.folder, scene.master.server);
-        await delay(seconds * 1000).finally(() => load.end());
-        assert.deepEqual(load.failures, [], 'the application saw no error');
+        await Promise.all(nodes.map((node) => fillLockTable(node, 8000)));
+        await until('the master accepts a connection', () => scene.master.server.query('select'));
       });
+      assert.equal(scene.decided('server-lost'), 0, 'every worker kept its local session');
+      assert.equal(scene.decided('lease-lapsed'), 0, 'the master kept its lease');
       return { master: 'same', codes: [] };
     });
-  },
-);
+  }
+
+  saturation(step);
+});

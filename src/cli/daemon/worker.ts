@@ -175,7 +175,7 @@ class Daemon {
       lostWalLimitBytes: () => this.#settings.lostWalLimitBytes,
       onNote: (note) => emit({ kind: 'note', ...note }),
     });
-    const disk = new Disk(dataDirectory());
+    const disk = new Disk(dataDirectory(), true);
     const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
     this.#diskProbe = this.#probeOf(disk, server, emit);
     this.#restarts = new RestartService({

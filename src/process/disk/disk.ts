@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../../text/error-text.js';
 import { describeFailure, runProgram } from '../run-command.js';
+import { WriteShell } from './write-shell.js';
 
 export type DiskPlace = 'data' | 'wal';
 
@@ -31,10 +32,15 @@ export interface TestWrite {
 export class Disk {
   readonly dataDirectory: string;
   readonly #running = new Map<DiskPlace, TestWrite>();
+  readonly #shells: Readonly<Record<DiskPlace, WriteShell>> | null;
   #flush: 'fdatasync' | 'fsync' = 'fdatasync';
 
-  constructor(dataDirectory: string) {
+  /** `isWatched`: test writes are frequent, so a shell stays running for each place. */
+  constructor(dataDirectory: string, isWatched = false) {
     this.dataDirectory = dataDirectory;
+    this.#shells = isWatched
+      ? { data: new WriteShell(dataDirectory), wal: new WriteShell(dataDirectory) }
+      : null;
   }
 
   pathOf(place: DiskPlace): string {
@@ -74,12 +80,21 @@ export class Disk {
   async #write(place: DiskPlace): Promise<string | null> {
     // An empty directory may be waiting for a base backup, and must stay empty.
     if (!existsSync(join(this.dataDirectory, 'PG_VERSION'))) return null;
+    const argsOf = (flush: string) => [
+      'if=/dev/zero',
+      `of=${testFiles[place]}`,
+      'bs=512',
+      'count=1',
+      `conv=notrunc,${flush}`,
+    ];
+    if (await this.#shells?.[place].dd(argsOf(this.#flush))) return null;
+    // The shell gives no reason for a failure, so the write is repeated without it.
     const dd = (flush: string) =>
-      runProgram(
-        'dd',
-        ['if=/dev/zero', `of=${testFiles[place]}`, 'bs=512', 'count=1', `conv=notrunc,${flush}`],
-        { deadlineMs: null, asOwnerOf: this.dataDirectory, cwd: this.dataDirectory },
-      );
+      runProgram('dd', argsOf(flush), {
+        deadlineMs: null,
+        asOwnerOf: this.dataDirectory,
+        cwd: this.dataDirectory,
+      });
     const result = await dd(this.#flush);
     if (result.ok) return null;
     // The dd of BusyBox and of the BSDs has no fdatasync.
