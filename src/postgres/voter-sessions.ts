@@ -6,16 +6,18 @@ import type pg from 'pg';
 import { withKeywords } from '../core/formats/conninfo.js';
 import type { Command, Heed, WitnessKey } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
-import type { Observation } from '../core/model/types.js';
+import { leaseMarginMs, type Observation } from '../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../ports.js';
 import { runCommand } from './commands.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
+import { CutRecovery } from './cut-recovery.js';
 import { onDeadline } from './deadline.js';
 import { classifyFailure } from './failure.js';
 import { linkFailureOf } from './link-failure.js';
 import { LocalReports } from './local-reports.js';
 import { isUnderNotice } from './notices.js';
 import { CommandError, type SessionContext } from './session-context.js';
+import { type Backend, backendSql, type Connection } from './vote-transfer.js';
 import { witnessSessionPrefix } from './witness.js';
 
 export interface SessionOptions {
@@ -35,6 +37,8 @@ interface Session {
   readonly attempt: number;
   client: pg.Client | null;
   context: SessionContext | null;
+  /** Null on the local server. */
+  recovery: CutRecovery | null;
   ended: boolean;
 }
 
@@ -100,7 +104,7 @@ export class PostgresVoterSessions implements VoterSessions {
   open(request: SessionRequest): void {
     const { voter, attempt } = request;
     this.close(voter);
-    const session: Session = { voter, attempt, client: null, context: null, ended: false };
+    const session: Session = { voter, attempt, client: null, context: null, recovery: null, ended: false };
     this.#sessions.set(voter, session);
     this.#connect(session, request).catch((error: unknown) => this.#lose(session, error));
   }
@@ -108,22 +112,25 @@ export class PostgresVoterSessions implements VoterSessions {
   async #connect(session: Session, { conninfo, database, witness }: SessionRequest): Promise<void> {
     const base = conninfo ?? this.#options.ownConninfo;
     const target = database === null ? base : withKeywords(base, { dbname: database });
-    const client = await openClient(target, {
-      applicationName: this.#applicationName(witness),
-      connectTimeoutMs: this.#options.connectTimeoutMs(),
-      startupTimeoutMs: this.#options.startupTimeoutMs(),
-    });
+    const open = (): Promise<pg.Client> =>
+      openClient(target, {
+        applicationName: this.#applicationName(witness),
+        connectTimeoutMs: this.#options.connectTimeoutMs(),
+        startupTimeoutMs: this.#options.startupTimeoutMs(),
+      });
+    const client = await open();
     if (session.ended) return discardClient(client);
-    session.client = client;
-    client.on('error', (error) => this.#lose(session, error));
-    client.on('end', () => this.#lose(session, new Error('the session ended')));
-    await queryWithDeadline(
-      client,
-      sessionSettingsSql(this.#options.leaseTtlMs()),
-      [],
-      this.#options.connectTimeoutMs(),
-    );
+    this.#attach(session, client);
+    const { backend } = await this.#configure(client);
     if (session.ended) return;
+    if (conninfo !== null)
+      session.recovery = new CutRecovery(backend, {
+        connect: async () => this.#configure(await open()),
+        adopt: (context) => {
+          session.context = context;
+          this.#attach(session, context.client);
+        },
+      });
     const memory = this.#memories.get(session.voter) ?? { registry: null };
     this.#memories.set(session.voter, memory);
     session.context = {
@@ -148,6 +155,29 @@ export class PostgresVoterSessions implements VoterSessions {
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
   }
 
+  #attach(session: Session, client: pg.Client): void {
+    session.client = client;
+    const onEnd = (error: unknown): void => {
+      if (session.client === client && session.recovery?.absorbsEndOf(client) !== true)
+        this.#lose(session, error);
+    };
+    client.on('error', onEnd);
+    client.on('end', () => onEnd(new Error('the session ended')));
+  }
+
+  /** Applies the session's settings. Closes the connection if that fails. */
+  async #configure(client: pg.Client): Promise<Connection> {
+    const sql = `${sessionSettingsSql(this.#options.leaseTtlMs())} ${backendSql}`;
+    try {
+      // `pg` returns one result for each statement.
+      const results = [await queryWithDeadline(client, sql, [], this.#options.connectTimeoutMs())].flat();
+      return { client, backend: results.at(-1)?.rows[0] as Backend };
+    } catch (error) {
+      discardClient(client);
+      throw error;
+    }
+  }
+
   /**
    * 'pgk STATE NAME', which shows this worker's state on other servers. The server truncates it to 63 bytes.
    */
@@ -161,16 +191,22 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session === undefined) return;
     this.#sessions.delete(voter);
     session.ended = true;
+    session.recovery?.cancel();
     if (session.client !== null) discardClient(session.client);
   }
 
   command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
-    const cancel = onDeadline(deadlineMs, () =>
-      this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`)),
-    );
-    runHeeding(session.context, command, deadlineMs, heed).then(
+    const giveUp = (): void =>
+      this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`));
+    let cancel = onDeadline(deadlineMs, () => {
+      // A master's deadline is one margin before its vote runs out. A vote that is moving may use that margin.
+      if (session.recovery?.isMoving !== true) giveUp();
+      else cancel = onDeadline(leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() }), giveUp);
+    });
+    const run = (context: SessionContext) => runHeeding(context, command, deadlineMs, heed);
+    (session.recovery?.run(session.context, command, deadlineMs, run) ?? run(session.context)).then(
       (outcome) => {
         cancel();
         if (!session.ended) this.#emit({ kind: 'answer', voter, id, ...outcome });
@@ -186,6 +222,7 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session.ended) return;
     session.ended = true;
     if (this.#sessions.get(session.voter) === session) this.#sessions.delete(session.voter);
+    session.recovery?.cancel();
     if (session.client !== null) discardClient(session.client);
     const failure =
       error instanceof CommandError ? { kind: error.kind, detail: error.message } : failureOf(error);

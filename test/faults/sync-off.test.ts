@@ -3,12 +3,27 @@
  * allowed. Two masters must never acknowledge at the same time, except at the moment when a frozen master
  * resumes.
  */
+import assert from 'node:assert/strict';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../src/testbed/until.js';
+import { keepaliveMs } from '../support/failover-cluster.js';
+import type { FaultScene } from '../support/fault-scene.js';
 import { faultSuite, takenOver } from '../support/fault-suite.js';
 import { guardsOf } from '../support/guards.js';
 import { whyNoFirewall } from '../support/hosts.js';
+
+/** Waits until `phase` (0 to 1) of the interval between two polls of the master's worker has passed. */
+async function untilPhase(scene: FaultScene, phase: number): Promise<void> {
+  const heartbeatMs = keepaliveMs / 2;
+  const [row] = await scene.standby(0).server.query<{ at: number }>(
+    `select extract(epoch from max(state_change))::float8 * 1000 as at from pg_stat_activity
+      where application_name like 'pgk master:%'`,
+  );
+  const sincePollMs = Date.now() - (row?.at ?? 0);
+  await delay(((1 + phase) * heartbeatMs - (sincePollMs % heartbeatMs)) % heartbeatMs);
+}
 
 faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) => {
   step('sync off: master cut off from all, packets dropped', {}, async (scene) => {
@@ -43,6 +58,22 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
     scene.strike();
     scene.freeze(scene.master);
     await scene.lasting(1000);
+    return { master: 'same', codes: [] };
+  });
+
+  step('sync off: master cut off for 1.2 s, at five phases of the renewal', {}, async (scene) => {
+    const { hosts, master } = scene;
+    scene.strike();
+    for (const phase of [0.1, 0.3, 0.5, 0.7, 0.9]) {
+      await untilPhase(scene, phase);
+      const lasted = scene.lasting(1200);
+      hosts.isolate(master.name);
+      await lasted;
+      hosts.isolate(master.name, (a, b) => hosts.endCut(a, b));
+      await scene.lasting(1500);
+      assert.equal(scene.decided('lease-lapsed'), 0, `the lease survives a cut at phase ${phase}`);
+      await scene.untilWhole();
+    }
     return { master: 'same', codes: [] };
   });
 

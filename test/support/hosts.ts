@@ -110,6 +110,12 @@ export class Hosts {
     this.cutOneWay(b, a);
   }
 
+  /** Ends one `cut`. It is much faster than `heal`, so the cut has a known length. */
+  endCut(a: string, b: string): void {
+    this.#in(a, 'neigh', 'del', this.#address(b), 'dev', 'eth0');
+    this.#in(b, 'neigh', 'del', this.#address(a), 'dev', 'eth0');
+  }
+
   /** Cuts a host off from all other hosts. This process can still reach it. */
   isolate(name: string, how: (a: string, b: string) => void = (a, b) => this.cut(a, b)): void {
     for (const other of this.#names) if (other !== name) how(name, other);

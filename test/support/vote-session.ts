@@ -52,9 +52,13 @@ export class VoteSession {
     return this;
   }
 
-  async ask(command: Command, heed: Heed = command.kind === 'renew' ? 'ask' : 'no'): Promise<KeeperEvent> {
+  async ask(
+    command: Command,
+    heed: Heed = command.kind === 'renew' ? 'ask' : 'no',
+    withinMs = deadlineMs,
+  ): Promise<KeeperEvent> {
     this.#id += 1;
-    this.#sessions.command('n', this.#id, command, deadlineMs, heed);
+    this.#sessions.command('n', this.#id, command, withinMs, heed);
     return this.#next();
   }
 
