@@ -40,12 +40,13 @@ export class RestartService {
     this.#options = options;
   }
 
-  /** Reads the requests on the local server. It does not wait for a restart. */
-  async poll(client: pg.Client): Promise<void> {
+  /** Reads the requests on the local server. Returns true if there is one. It does not wait for a restart. */
+  async poll(client: pg.Client): Promise<boolean> {
     const requests = await readRequests(client);
     const fresh = requests.filter(({ token }) => !this.#handled.includes(token));
     this.#handled = requests.map(({ token }) => token);
     for (const request of fresh) this.#handle(request);
+    return requests.length > 0;
   }
 
   /** Resolves when no restart is running. */

@@ -22,6 +22,7 @@ import type { WorkerView } from '../../worker/worker.js';
 import { programVersion } from '../terminal/version.js';
 import { ArchiveUpkeep } from './archive-upkeep.js';
 import { LagSampler } from './lag-sampler.js';
+import { RequestPoller } from './request-poller.js';
 import { SettingsUpkeep } from './settings-upkeep.js';
 
 const upkeepMs = 10_000;
@@ -31,8 +32,6 @@ const soonMs = 1000;
 const retentionPauseMs = 600_000;
 /** How often the upkeep asks whether the master's archiver is to be polled. */
 const archiverTickMs = 250;
-/** How often the local server is asked for requests of `pgkeeper restart`. */
-const requestTickMs = 1000;
 /** The deadline of each statement. */
 const deadlineMs = 3000;
 
@@ -46,8 +45,8 @@ export interface WorkerUpkeepOptions {
   readonly slotIsEverywhere: () => boolean;
   /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
   readonly onAnswer: (reloaded: boolean) => void;
-  /** Reads the requests of `pgkeeper restart`. It borrows the session on the local server. */
-  readonly pollRequests: (client: pg.Client) => Promise<void>;
+  /** Reads the requests of `pgkeeper restart` on the local server. Resolves with true if there is one. */
+  readonly pollRequests: (client: pg.Client) => Promise<boolean | undefined>;
 }
 
 export class WorkerUpkeep {
@@ -57,7 +56,7 @@ export class WorkerUpkeep {
   readonly #archive: ArchiveUpkeep;
   /** It has its own timer, and borrows the session on the local server. */
   readonly #lagSampler: LagSampler;
-  #requestTimer: NodeJS.Timeout | undefined;
+  readonly #requests: RequestPoller;
   #requestPoll: Promise<void> | null = null;
   readonly #clusterSettings: SettingsUpkeep;
   #archiverTimer: NodeJS.Timeout | null = null;
@@ -85,6 +84,11 @@ export class WorkerUpkeep {
       withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
       onReload: () => options.onAnswer(true),
     });
+    this.#requests = new RequestPoller({
+      mayRun: () => isCalm(this.#view) && this.#view.nodes > 0,
+      withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
+      poll: async (client) => (await options.pollRequests(client)) === true,
+    });
     this.#lagSampler = new LagSampler({
       ...options,
       mayWrite: () => isCalm(this.#view) && this.#view.state.startsWith('master:') && this.#view.nodes > 0,
@@ -99,7 +103,7 @@ export class WorkerUpkeep {
 
   start(): void {
     this.#timer = setInterval(() => this.#poll(), upkeepMs);
-    this.#requestTimer = setInterval(() => this.#pollRequests(), requestTickMs);
+    this.#requests.start();
     this.#lagSampler.configure();
     this.#clusterSettings.start();
     this.#poll();
@@ -109,7 +113,7 @@ export class WorkerUpkeep {
     if (this.#timer !== null) clearInterval(this.#timer);
     if (this.#soon !== null) clearTimeout(this.#soon);
     if (this.#archiverTimer !== null) clearInterval(this.#archiverTimer);
-    clearInterval(this.#requestTimer);
+    this.#requests.stop();
     this.#timer = null;
     this.#lagSampler.stop();
     this.#clusterSettings.stop();
@@ -178,11 +182,6 @@ export class WorkerUpkeep {
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
     void this.#run(work);
-  }
-
-  #pollRequests(): void {
-    if (this.#polling || !isCalm(this.#view) || this.#view.nodes === 0) return;
-    void this.#runBetweenPolls(this.#options.pollRequests);
   }
 
   /** An upkeep run that falls due meanwhile follows at once. */

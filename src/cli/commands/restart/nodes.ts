@@ -10,7 +10,7 @@ import { type ClusterPoll, pollCluster } from '../../cluster/cluster-poll.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 
 const deadlineMs = 3000;
-/** A worker looks for requests every second, unless its upkeep is busy. */
+/** A worker looks for requests at least every 3 s, unless its upkeep is busy. */
 export const answerWithinMs = 10_000;
 const answerPollMs = 100;
 
