@@ -6,6 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
+import { holdNames } from '../core/model/types.js';
 import { activitySql } from './activity.js';
 import { proveHold } from './hold-proof.js';
 import { unlessLockTableIsFull } from './lock-table.js';
@@ -167,7 +168,10 @@ async function setNames(session: SessionContext, names: string | null, deadlineM
     const { rows } = await client.query<{ shown: string }>(
       `select current_setting('synchronous_standby_names') as shown`,
     );
-    if (rows[0]?.shown === names) return done;
+    if (rows[0]?.shown === names) {
+      if (names !== holdNames && names !== '') await promptStandbys(session);
+      return done;
+    }
     if (performance.now() > until)
       return {
         kind: 'busy',
@@ -176,6 +180,17 @@ async function setNames(session: SessionContext, names: string | null, deadlineM
       };
     await delay(2);
   }
+}
+
+/**
+ * A WAL sender releases waiting commits only when its standby replies, and a standby that has all WAL stays
+ * silent. So a master commits a message, which makes the standbys reply under the new setting. An error is
+ * ignored, because the next WAL of any kind has the same effect.
+ */
+async function promptStandbys({ client }: SessionContext): Promise<void> {
+  await client
+    .query(`select pg_logical_emit_message(true, 'pgkeeper', 'release') where not pg_is_in_recovery()`)
+    .catch(() => undefined);
 }
 
 const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
