@@ -7,11 +7,11 @@ import { hasLaterTimeline } from './election/overtaken.js';
 import { isAskedToPromote } from './history/ranking.js';
 import { hasLease, heldVoters, leaseUntil } from './lease/lease.js';
 import { isLeftAlone } from './lease/pause.js';
-import { linkOf, ownLink, votersOf } from './links/links.js';
+import { linkOf, ownLink } from './links/links.js';
 import type { Election } from './model/election-state.js';
 import type { Keeper } from './model/state.js';
-import { failoverTimeMs, leaseMarginMs, type Registry, type Voter } from './model/types.js';
-import { mustFence, silenceBoundMs } from './own-server/own-server.js';
+import { failoverTimeMs, leaseMarginMs, type Voter } from './model/types.js';
+import { isAlone, mustFence, silenceBoundMs } from './own-server/own-server.js';
 
 export type GuardOrder =
   /** Kill the server at `at` (the worker's monotonic time, ms) unless another order arrives first. */
@@ -40,7 +40,7 @@ export function guardOrder(k: Keeper): GuardOrder {
   const { role, registry } = k;
   // A single-node cluster needs no guard, because no other node can become master. Registered nodes count as
   // well as voters, since the next cluster state may make them voters.
-  if (registry !== null && isAlone(k, registry)) return { kind: 'stand-down' };
+  if (isAlone(k)) return { kind: 'stand-down' };
   const syncWished = (registry?.syncWished ?? 0) > 0;
   // A cluster state that names another master says nothing about this server, which may have been promoted
   // without the commit hold.
@@ -108,14 +108,6 @@ export function guardOrder(k: Keeper): GuardOrder {
       // be a master that needs its guard.
       return { kind: role.removed === true && !isPromotedBefore(k) ? 'stand-down' : 'unchanged' };
   }
-}
-
-/**
- * The only node must be this one: the cluster state may describe a cluster in which another node is alone.
- */
-function isAlone(k: Keeper, { nodes }: Registry): boolean {
-  const isOwn = ({ name }: Voter) => name === k.settings.name;
-  return nodes.every(isOwn) && votersOf(k).every(isOwn);
 }
 
 /**

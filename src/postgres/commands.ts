@@ -4,6 +4,7 @@
  * session (voter-sessions.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { changeDeadlineMs } from '../core/links/turn.js';
 import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
 import { holdNames } from '../core/model/types.js';
@@ -50,7 +51,7 @@ export async function runCommand(
     case 'clear-fence':
       return clearFence(session);
     case 'set-names':
-      return setNames(session, command.names, deadlineMs);
+      return setNames(session, command.names, Math.min(deadlineMs, changeDeadlineMs));
     case 'end-sessions':
       await endSessions(session);
       return done;
@@ -59,7 +60,7 @@ export async function runCommand(
     case 'promote':
       return promote(session, command);
     case 'prove-hold':
-      return proveHold(session, deadlineMs);
+      return proveHold(session, Math.min(deadlineMs, changeDeadlineMs));
     case 'write-epoch':
       return writeEpoch(session, command);
     case 'write-sync':

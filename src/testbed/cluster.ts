@@ -229,7 +229,8 @@ export class TestCluster {
         return row?.settled === true;
       },
       boundMs,
-      50,
+      // The view connects to every node.
+      this.nodes.length > 5 ? 1000 : 50,
     );
   }
 

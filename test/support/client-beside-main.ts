@@ -5,7 +5,7 @@
  */
 import { type Acknowledged, Writer } from '../../src/testbed/writer.js';
 
-const [name = '', host = '', port = '', number = '', lanes = ''] = process.argv.slice(2);
+const [name = '', host = '', port = '', number = '', lanes = '', slowdown = ''] = process.argv.slice(2);
 const printEveryMs = 20;
 /** Longer than any fault, so that the client sees a late acknowledgement by a deposed master. */
 const patienceMs = 120_000;
@@ -17,8 +17,8 @@ const writers = Array.from(
     new Writer({
       servers: [{ name, host, port: Number(port) }],
       number: Number(number) + lane,
-      pauseMs: 10,
-      pollMs: 20,
+      pauseMs: 10 * Number(slowdown),
+      pollMs: 20 * Number(slowdown),
       patienceMs,
     }),
 );

@@ -17,17 +17,19 @@ export class ClientBeside {
   readonly acknowledged: Acknowledged[] = [];
   readonly #server: TestServer;
   readonly #number: number;
+  readonly #slowdown: number;
   #child: ChildProcess | null = null;
 
-  /** `number` separates the rows of several clients. */
-  constructor(server: TestServer, number: number) {
+  /** `number` separates the rows of several clients. `slowdown` multiplies the pauses between statements. */
+  constructor(server: TestServer, number: number, slowdown = 1) {
+    this.#slowdown = slowdown;
     this.#server = server;
     this.#number = number;
   }
 
   start(): void {
     const { name, host, port, namespace } = this.#server;
-    const args = [program, name, host, port, 1 + this.#number * lanes, lanes].map(String);
+    const args = [program, name, host, port, 1 + this.#number * lanes, lanes, this.#slowdown].map(String);
     const [command, before] =
       namespace === null ? [process.execPath, []] : ['ip', ['netns', 'exec', namespace, process.execPath]];
     const child = spawn(command, [...before, ...args], {

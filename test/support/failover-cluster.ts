@@ -218,7 +218,7 @@ export async function untilAllVote(cluster: TestCluster, masterName: string): Pr
       return streak >= 2;
     },
     10 * failoverTimeMs,
-    150,
+    cluster.nodes.length > 5 ? 1000 : 150,
   );
 }
 

@@ -29,6 +29,8 @@ export interface SceneOptions extends Partial<ClusterOptions> {
   readonly syncNames: string;
   /** Starts the HTTP listeners, and asks every node for /primary throughout. */
   readonly asksPrimary?: boolean;
+  /** Makes the clients this many times slower, so that those of many hosts do not take all the CPU. */
+  readonly clientSlowdown?: number;
   /** Runs before the first server is created. `folder` will contain one subfolder per node. */
   readonly prepare?: (folder: string) => void;
   /** Runs after the last process has exited. */
@@ -83,7 +85,7 @@ export class FaultScene {
     await this.cluster.create();
     await createWritesTable(this.cluster.node('n1').server);
     this.cluster.nodes.forEach(({ name, server }, i) => {
-      const client = new ClientBeside(server, i);
+      const client = new ClientBeside(server, i, this.options.clientSlowdown);
       client.start();
       this.clients.set(name, client);
       if (this.options.asksPrimary) this.primaries.start(name, { host: server.host, port: httpPort });

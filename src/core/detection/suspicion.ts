@@ -155,15 +155,20 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   if (!fast) askToPoll(k, turn, role.suspicion);
 }
 
-/** Asks the peers to poll the master. Each such poll opens a new session on the peer. */
+/** With more peers, N nodes would start N x N processes. The polls still show who streams from the master. */
+const mostPeersAsked = 2;
+
+/** Asks some peers to poll the master. Each such poll opens a new session on the peer. */
 function askToPoll(k: Keeper, turn: Turn, suspicion: Suspicion): void {
   suspicion.peersAsked = true;
   const conninfo = voterNamed(k, k.registry?.master ?? '')?.conninfo ?? '';
   const deadlineMs = pollDeadlineMs(k.settings);
-  for (const [via, answer] of suspicion.answers) {
-    if (answer !== 'pending') continue;
+  const open = [...suspicion.answers.keys()].filter((peer) => !lostItToo(k, suspicion, peer));
+  // Each node starts at its own name, so that every peer is asked by somebody.
+  const { name } = k.settings;
+  const peers = [...open.filter((peer) => peer > name).sort(), ...open.filter((peer) => peer < name).sort()];
+  for (const via of peers.slice(0, mostPeersAsked))
     turn.effects.push({ kind: 'indirect-poll', via, conninfo, round: suspicion.round, deadlineMs });
-  }
 }
 
 export function ingestIndirectAnswer(suspicion: Suspicion, via: string, sees: boolean | null): void {
@@ -219,7 +224,7 @@ export function masterHeardAt(k: Keeper, arrived: Arrived): number {
  * After a crash, polling a peer on the open session tells as much as asking it. Only peers not polled within
  * this time are asked. Otherwise N nodes would start N x N processes just before an election.
  */
-const pollFirstMs = 100;
+const pollFirstMs = (k: Keeper): number => pollDeadlineMs(k.settings) / 2;
 
 /** After a crash, a fresh poll that shows the peer no longer streaming stands in for the peer's answer. */
 function lostItToo(k: Keeper, suspicion: Suspicion, peer: string): boolean {
@@ -242,10 +247,12 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
     if (answer === 'sees') return ended(k, turn, role, 'master-seen-by-peer', peer);
   }
   const late = due(k, turn, suspicion.deadline);
-  const every = suspicion.fast ? 10 : 100;
   for (const voter of votersOf(k)) {
     const peer = linkOf(k, voter.name);
-    if (peer !== undefined && voter.name !== master.name) observe(k, turn, peer, every);
+    if (peer === undefined || voter.name === master.name) continue;
+    // After a crash, a server that has lost its stream has nothing more to show.
+    const isDone = seenSince(peer, suspicion.since) && peer.obs !== null && !streamsFrom(peer.obs, master);
+    observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollDeadlineMs(k.settings) : 10);
   }
   const hearer = noMore ? null : hearsMaster(k, suspicion, master);
   if (hearer !== null) {
@@ -261,7 +268,7 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
     ([peer, answer]) => answer === 'pending' && !lostItToo(k, suspicion, peer),
   );
   const isPolled = seenSince(ownLink(k), suspicion.since);
-  if (pending && !suspicion.peersAsked && due(k, turn, suspicion.since + pollFirstMs))
+  if (pending && !suspicion.peersAsked && due(k, turn, suspicion.since + pollFirstMs(k)))
     askToPoll(k, turn, suspicion);
   if ((pending || !isPolled) && !late) return 'pending';
   if (!suspicion.fast && !late) return 'pending';

@@ -2,10 +2,13 @@
  * The `gather` phase of an election: polls every reachable voter and decides whether this node goes first.
  */
 
+import { watchVoters } from '../detection/polling.js';
+import { mayBeOf } from '../formats/worker-names.js';
 import {
   candidateOf,
   describeRanking,
   divergedObjection,
+  isAskedToPromote,
   isSettled,
   objectionTo,
   rank,
@@ -16,14 +19,19 @@ import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
-import type { Keeper } from '../model/state.js';
-import { pollDeadlineMs, type Registry } from '../model/types.js';
+import type { Keeper, Link } from '../model/state.js';
+import { failoverTimeMs, pollDeadlineMs, type Registry } from '../model/types.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
 
 /**
  * How long a candidate waits for each better-ranked one. An undisturbed election takes about half as long.
  */
 const rankDelayMs = 250;
+/**
+ * How much longer it waits while the best candidate is at work. On a busy machine an election takes seconds,
+ * and rivals would take votes from it.
+ */
+const atWorkBoundMs = 3000;
 
 export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   if (!due(k, turn, e.pauseUntil)) return;
@@ -72,6 +80,8 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
     return abandon(k, turn, e, k.settings.keepaliveTimeMs);
   }
   if (e.cause === 'failover' && !e.byOperator && !goesFirst(k, turn, e, registry)) return;
+  const polls = reachable.flatMap(({ name }) => linkOf(k, name) ?? []);
+  e.roundTripMs = Math.max(0, ...polls.map(({ obsAt, obsDoneAt }) => obsDoneAt - obsAt));
   enterPhase(k, e, 'vote');
 }
 
@@ -149,19 +159,36 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
     abandon(k, turn, e, k.settings.keepaliveTimeMs);
     return false;
   }
-  if (place === 0) {
+  // A node that is being promoted drops out of the ranking, and its election is not over yet.
+  const before = e.waitsFor === null ? undefined : linkOf(k, e.waitsFor)?.obs;
+  const isPromoting = !!before && (!before.inRecovery || isAskedToPromote(before));
+  if (!isPromoting) e.waitsFor = place === 0 ? null : (ranking[0]?.name ?? null);
+  if (e.waitsFor === null) {
     note(k, turn, 'election-first', { ranking: text });
     return true;
   }
-  const waitMs = place * rankDelayMs;
+  const first = linkOf(k, e.waitsFor);
+  // A ballot on the local server shows that the better candidate has won the votes.
+  const hasVotes = isPromoting || (ownLink(k).obs?.ballot ?? 0) > registry.epoch;
+  const atWorkMs = Math.min(atWorkBoundMs, failoverTimeMs(k.settings)) * (hasVotes ? 2 : 1);
+  const extraMs = first !== undefined && isAtWork(k, first) ? atWorkMs : 0;
+  const waitMs = place * rankDelayMs + extraMs;
   if (!e.sent.has('waited')) {
     e.sent.add('waited');
-    note(k, turn, 'election-waits', { first: ranking[0]?.name ?? '-', waitMs, ranking: text });
+    note(k, turn, 'election-waits', { first: e.waitsFor, waitMs, ranking: text });
   }
-  // Keep polling during the wait, because the better candidate may become master meanwhile.
   if (due(k, turn, e.since + waitMs)) return true;
-  for (const link of k.links.values()) observe(k, turn, link, 50);
+  // These two servers show how the better candidate gets on. More polls would take CPU from it.
+  for (const link of [ownLink(k), first ?? ownLink(k)]) observe(k, turn, link, 50 * Math.max(1, place));
+  watchVoters(k, turn);
   return false;
+}
+
+/** True if the node's server answers, and its worker has just used that server, as a candidate does. */
+function isAtWork(k: Keeper, { voter, session, obs }: Link): boolean {
+  if (session !== 'open' || obs === null) return false;
+  const recentMs = 2 * pollDeadlineMs(k.settings);
+  return obs.workers.some(({ name, silentMs }) => mayBeOf(name, voter) && silentMs < recentMs);
 }
 
 /** The first member of R other than the master. This is how the original pg_keeper picks the next master. */

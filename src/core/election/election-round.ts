@@ -45,6 +45,8 @@ export function startElection(
     frozen: new Set(),
     balloted: new Set(),
     aheadOf: null,
+    waitsFor: null,
+    roundTripMs: 0,
     file: null,
     wishRead: false,
     hookAsked: false,

@@ -28,6 +28,7 @@ const voteBoundMs = 400;
 /** The limit in a switchover. A clean stop takes longer than a crash, and the votes are freed after it. */
 const handedVoteBoundMs = 3000;
 const handedPauseMs = 100;
+const roundTripsPerVote = 10;
 /** Long enough for a competing candidate to free its votes, which it does after `voteBoundMs`. */
 const rivalsBoundMs = 1500;
 
@@ -39,7 +40,7 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
   // With all votes a claim keeps its epoch.
   const wantsMore = needsMoreVotes(k) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
-  const boundMs = voteBoundOf(k, wantsMore);
+  const boundMs = voteBoundOf(k, e, wantsMore);
   if (!due(k, turn, e.phaseAt + boundMs)) tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e));
   const needed = neededVotes(k);
   const held = heldVoters(k);
@@ -72,9 +73,11 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   }
 }
 
-function voteBoundOf(k: Keeper, wantsMore: boolean): number {
+function voteBoundOf(k: Keeper, e: Election, wantsMore: boolean): number {
   if (isHandedTo(k.registry, k.settings.name)) return handedVoteBoundMs;
-  return wantsMore ? rivalsBoundMs : voteBoundMs;
+  if (wantsMore) return rivalsBoundMs;
+  // Where polls are slow, so are the votes and the worker that has to give them back.
+  return Math.max(voteBoundMs, Math.min(rivalsBoundMs, roundTripsPerVote * e.roundTripMs));
 }
 
 /**
@@ -82,7 +85,7 @@ function voteBoundOf(k: Keeper, wantsMore: boolean): number {
  * probably has them, and needs the CPU.
  */
 function votePauseMs(k: Keeper, e: Election): number {
-  return k.now - e.phaseAt < 150 ? 8 : 25;
+  return Math.max(k.now - e.phaseAt < 150 ? 8 : 25, Math.min(100, e.roundTripMs / 2));
 }
 
 /**

@@ -5,7 +5,7 @@
 import type { Command, Effect } from '../model/effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from '../model/reasons.js';
 import type { Keeper, Link } from '../model/state.js';
-import { holdNames, leaseMarginMs, pollDeadlineMs } from '../model/types.js';
+import { failoverTimeMs, holdNames, leaseMarginMs, pollDeadlineMs } from '../model/types.js';
 import { heedOf } from './renewal.js';
 
 export interface Turn {
@@ -90,7 +90,7 @@ export function isIdle(link: Link): boolean {
 }
 
 /** Deadline of a command that changes something: ALTER SYSTEM and commits wait for disks. */
-const changeDeadlineMs = 3000;
+export const changeDeadlineMs = 3000;
 const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
   'follow',
   'reset-retry',
@@ -111,15 +111,35 @@ const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
   'report',
 ]);
 
+/**
+ * A missed deadline ends the session, and a new one costs a busy server more than the late answer would. So
+ * only a poll of the master, by which its failure is detected, has a short deadline.
+ */
+function leastDeadlineMs({ settings, registry, own, role }: Keeper, link: Link, { kind }: Command): number {
+  const pollMs = pollDeadlineMs(settings);
+  // Nothing depends on a session of a standby's worker, unless it leads to the master.
+  if (role.kind === 'standby' && link !== own && link.voter !== registry?.master)
+    return Math.min(changeDeadlineMs, Math.max(pollMs, failoverTimeMs(settings)));
+  const longMs = Math.max(settings.leaseTtlMs / 2, pollMs);
+  if (link === own && !slowCommands.has(kind)) return longMs;
+  const detects = link.voter === registry?.master && !slowCommands.has(kind);
+  return detects ? pollMs : Math.min(changeDeadlineMs, longMs);
+}
+
+/** A master waits for an answer while the vote is valid, because a late answer still renews it. */
+function patienceMs(k: Keeper, link: Link): number {
+  if (k.role.kind !== 'master' || link.vote === null) return 0;
+  const leftMs = link.vote.renewedAt + link.vote.ttlMs - k.now;
+  // With sync in effect, a stuck write on the local server costs only that vote: it expires before the
+  // deadline, and the master goes on with a new session. A timeout would start a claim, which needs that vote.
+  const isInEffect = (k.registry?.syncNeeded ?? 0) > 0;
+  return link === k.own && isInEffect ? leftMs : leftMs - 2 * leaseMarginMs(k.settings);
+}
+
 /** Sends a command on a voter's session when that is idle. */
 export function send(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   if (!isIdle(link)) return false;
   const id = k.nextId++;
-  // A master waits for an answer while the vote is valid, because a late answer still renews it.
-  const patienceMs =
-    k.role.kind === 'master' && link.vote !== null
-      ? link.vote.renewedAt + link.vote.ttlMs - 2 * leaseMarginMs(k.settings) - k.now
-      : 0;
   link.busy = { id, command, sentAt: k.now };
   if (command.kind === 'set-names' && link === k.own) k.namesInDoubt = command.names === holdNames;
   if (writesRow(command)) k.rowInDoubt = true;
@@ -129,12 +149,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
     id,
     command,
     heed: heedOf(k, link, command),
-    deadlineMs: slowCommands.has(command.kind)
-      ? Math.min(changeDeadlineMs, Math.max(k.settings.leaseTtlMs / 2, pollDeadlineMs(k.settings)))
-      : // A lock or a slow disk on the local server must not cost its session, and with it a vote.
-        link.voter === k.settings.name
-        ? Math.max(pollDeadlineMs(k.settings), k.settings.leaseTtlMs / 2)
-        : Math.max(pollDeadlineMs(k.settings), patienceMs),
+    deadlineMs: Math.max(leastDeadlineMs(k, link, command), patienceMs(k, link)),
   });
   return true;
 }

@@ -63,6 +63,10 @@ export interface Election extends Confirmation {
   /** Nodes whose primary_conninfo was seen with this election's ballot. */
   balloted: Set<string>;
   aheadOf: string | null;
+  /** The better candidate that this node lets go first. */
+  waitsFor: string | null;
+  /** The slowest of the polls with which this round began. */
+  roundTripMs: number;
   /** synchronous_standby_names in the local server's configuration files. */
   file: string | null;
   wishRead: boolean;

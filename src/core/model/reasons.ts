@@ -36,7 +36,7 @@ export const reasons = {
   'election-started':
     'starting an election: no node reports contact with master {master} (asked for {askedMs} ms)',
   'election-first': 'this node is the best candidate: {ranking}',
-  'election-waits': 'waiting {waitMs} ms to let {first} stand for election first: {ranking}',
+  'election-waits': 'waiting up to {waitMs} ms to let {first} stand for election first: {ranking}',
   'election-aborted': 'election aborted: {why}',
   'no-majority': 'no majority: {reachable} of {voters} voters reachable, {needed} needed',
   'votes-held': 'got a majority: {held} of {voters} votes, {needed} needed, after {tookMs} ms',

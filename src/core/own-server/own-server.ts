@@ -8,7 +8,7 @@ import { isAskedToPromote } from '../history/ranking.js';
 import { votesAnotherByItsName } from '../history/same-voter.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
-import { endSession, livingMaster, ownLink, votersOf } from '../links/links.js';
+import { endSession, everybody, livingMaster, ownLink, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Role } from '../model/state.js';
@@ -152,7 +152,15 @@ function afterHandover(k: Keeper, turn: Turn, next: HandoverStep): void {
  * master.
  */
 export function mustFence(k: Keeper): boolean {
-  return (k.registry?.syncNeeded ?? 0) === 0 && !hasLease(k);
+  return (k.registry?.syncNeeded ?? 0) === 0 && !hasLease(k) && !isAlone(k);
+}
+
+/**
+ * True if no other node is registered or votes. The only node must be this one: the cluster state may describe
+ * a cluster in which another node is alone.
+ */
+export function isAlone({ registry, settings }: Keeper): boolean {
+  return registry !== null && [...everybody(registry).keys()].every((name) => name === settings.name);
 }
 
 export function lapseWhileDown(k: Keeper, turn: Turn): void {

@@ -2,6 +2,7 @@
  * Runs a worker's commands on a modelled server, statement by statement, as src/postgres does. `yield null`
  * ends a statement, and the next one arrives over the network. `yield ms` waits inside a statement.
  */
+import { changeDeadlineMs } from '../../../src/core/links/turn.js';
 import type { Awaited, Command, SyncRow } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { openRequest } from '../../../src/core/model/plan.js';
@@ -73,7 +74,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       server.reload();
       return done;
     case 'set-names':
-      return yield* setNames(session, command.names, context.deadlineMs);
+      return yield* setNames(session, command.names, Math.min(context.deadlineMs, changeDeadlineMs));
     case 'end-sessions':
       server.endClients(session);
       return done;
@@ -92,7 +93,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       yield null;
       return { kind: 'observed', observation: pollServer(session) };
     case 'prove-hold':
-      return yield* proveHold(session, context.deadlineMs);
+      return yield* proveHold(session, Math.min(context.deadlineMs, changeDeadlineMs));
     case 'write-epoch':
       return yield* write(
         session,
