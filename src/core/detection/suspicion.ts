@@ -7,6 +7,7 @@ import { parseConninfo } from '../formats/conninfo.js';
 import { remembering } from '../formats/memoize.js';
 import {
   everybody,
+  isAwaited,
   linkOf,
   masterLink,
   observe,
@@ -103,14 +104,14 @@ function hangsFenced(k: Keeper, link: Link): boolean {
 }
 
 /** No peer is asked about a master that is already known to be a standby or fenced. */
-function peersToAsk(k: Keeper, link: Link): readonly Voter[] {
+function peersToAsk(k: Keeper, turn: Turn, link: Link): readonly Voter[] {
   if (isMasterNoMore(k, link)) return [];
   return votersOf(k).filter(
     (voter) =>
       voter.kind === 'node' &&
       voter.name !== k.settings.name &&
       voter.name !== k.registry?.master &&
-      linkOf(k, voter.name)?.session === 'open',
+      isAwaited(k, turn, linkOf(k, voter.name)),
   );
 }
 
@@ -133,7 +134,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   const silentAt = lastMasterLife(k, link) + failoverTimeMs(k.settings);
   const askMs = pollDeadlineMs(k.settings);
   if (!fast && !due(k, turn, silentAt - askMs)) return;
-  const peers = peersToAsk(k, link);
+  const peers = peersToAsk(k, turn, link);
   role.suspicion = {
     round: k.nextId++,
     epoch,

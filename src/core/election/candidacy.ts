@@ -15,7 +15,7 @@ import {
 } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
 import { neededVotes, ownYouthMs } from '../lease/lease.js';
-import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
@@ -41,7 +41,7 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
     const link = linkOf(k, voter.name);
     if (link === undefined || seenSince(link, e.startedAt)) continue;
     if (link.session === 'open' && isIdle(link)) send(k, turn, link, { kind: 'observe' });
-    if (link.session === 'open' || voter.name === k.settings.name) waiting = true;
+    if (isAwaited(k, turn, link) || voter.name === k.settings.name) waiting = true;
   }
   if (waiting && !due(k, turn, e.phaseAt + pollDeadlineMs(k.settings))) return;
   const reachable = voters.filter((voter) => {
@@ -171,7 +171,11 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
   // A ballot on the local server shows that the better candidate has won the votes.
   const hasVotes = isPromoting || (ownLink(k).obs?.ballot ?? 0) > registry.epoch;
   const atWorkMs = Math.min(atWorkBoundMs, failoverTimeMs(k.settings)) * (hasVotes ? 2 : 1);
-  const extraMs = first !== undefined && isAtWork(k, first) ? atWorkMs : 0;
+  // With sync not in effect, the better candidate may first have to wait for the master's silence (voting.ts).
+  const silentAt = Math.max(masterLink(k)?.lastAlive ?? 0, k.seenByPeerAt) + failoverTimeMs(k.settings);
+  const silenceMs =
+    registry.syncNeeded > 0 ? 0 : Math.min(Math.max(0, silentAt - e.since), failoverTimeMs(k.settings));
+  const extraMs = first !== undefined && isAtWork(k, turn, first) ? Math.round(silenceMs) + atWorkMs : 0;
   const waitMs = place * rankDelayMs + extraMs;
   if (!e.sent.has('waited')) {
     e.sent.add('waited');
@@ -185,8 +189,9 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
 }
 
 /** True if the node's server answers, and its worker has just used that server, as a candidate does. */
-function isAtWork(k: Keeper, { voter, session, obs }: Link): boolean {
-  if (session !== 'open' || obs === null) return false;
+function isAtWork(k: Keeper, turn: Turn, link: Link): boolean {
+  const { voter, obs } = link;
+  if (!isAwaited(k, turn, link) || obs === null) return false;
   const recentMs = 2 * pollDeadlineMs(k.settings);
   return obs.workers.some(({ name, silentMs }) => mayBeOf(name, voter) && silentMs < recentMs);
 }

@@ -14,7 +14,7 @@ import {
   tryVotes,
 } from '../lease/lease.js';
 import { isNoticeGoing } from '../lease/notice.js';
-import { linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, note, randomBetween, type Turn, wake } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { isHandedTo } from '../model/plan.js';
@@ -55,7 +55,7 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
     const undecided = asked.filter((voter) => {
       const link = linkOf(k, voter.name);
       return (
-        link !== undefined && link.session === 'open' && link.vote === null && link.refusedAt < e.phaseAt
+        link !== undefined && isAwaited(k, turn, link) && link.vote === null && link.refusedAt < e.phaseAt
       );
     });
     if (undecided.length > 0 && !due(k, turn, e.phaseAt + 100)) return;

@@ -173,6 +173,12 @@ export function observe(k: Keeper, turn: Turn, link: Link, everyMs: number, wait
   if (isIdle(link)) send(k, turn, link, wait === undefined ? { kind: 'observe' } : { kind: 'observe', wait });
 }
 
+/** Whether an election waits for this session: it is open, and no command has been stuck on it for long. */
+export function isAwaited(k: Keeper, turn: Turn, link: Link | undefined): boolean {
+  if (link?.session !== 'open') return false;
+  return link.busy === null || !due(k, turn, link.busy.sentAt + pollDeadlineMs(k.settings));
+}
+
 /** Whether the session is open and its observation comes from a poll sent at or after `since`. */
 export function seenSince(link: Link, since: number): boolean {
   return link.session === 'open' && link.obs !== null && link.obsAt >= since;

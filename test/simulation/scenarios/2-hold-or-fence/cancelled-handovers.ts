@@ -62,6 +62,8 @@ function catchesUpWithIt(stage: Stage, atStop: () => void): void {
   stage.at('n2', 'promoting', () => {
     stage.isolate('n2');
     for (const voter of ['n1', 'n3', 'n4']) stage.endSessionOn(voter, 'n2');
+    // n3 learns that n2 is gone, and stops waiting for its election, once it reaches n1 again.
+    stage.cluster.world.after(300, () => stage.setPaths(['n3'], ['n2'], 'reject'));
     stage.heal('n1', 'n3');
   });
   stage.setPaths(three, ['n1'], 'reject');
