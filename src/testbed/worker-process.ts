@@ -65,6 +65,8 @@ export class TestWorker {
       namespace === null ? [process.execPath, []] : ['ip', ['netns', 'exec', namespace, process.execPath]];
     this.#child = spawn(command, [...before, ...args], {
       stdio: ['ignore', log, log],
+      // Linux shares the CPU among sessions, and every backend has its own. On a real host the worker has one too.
+      detached: namespace !== null,
       cwd: '/',
       env: { ...this.#environment(), ...environment },
     });

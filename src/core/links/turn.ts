@@ -126,13 +126,17 @@ function leastDeadlineMs({ settings, registry, own, role }: Keeper, link: Link, 
   return detects ? pollMs : Math.min(changeDeadlineMs, longMs);
 }
 
-/** A master waits for an answer while the vote is valid, because a late answer still renews it. */
+/**
+ * A master waits for an answer while the vote is valid, because a late answer still renews it. So does a
+ * candidate on the local server, which would be fenced if its promotion timed out.
+ */
 function patienceMs(k: Keeper, link: Link): number {
-  if (k.role.kind !== 'master' || link.vote === null) return 0;
+  const isPromoting = k.role.kind === 'electing' && link === k.own;
+  if ((k.role.kind !== 'master' && !isPromoting) || link.vote === null) return 0;
   const leftMs = link.vote.renewedAt + link.vote.ttlMs - k.now;
   // With sync in effect, a stuck write on the local server costs only that vote: it expires before the
   // deadline, and the master goes on with a new session. A timeout would start a claim, which needs that vote.
-  const isInEffect = (k.registry?.syncNeeded ?? 0) > 0;
+  const isInEffect = !isPromoting && (k.registry?.syncNeeded ?? 0) > 0;
   return link === k.own && isInEffect ? leftMs : leftMs - 2 * leaseMarginMs(k.settings);
 }
 

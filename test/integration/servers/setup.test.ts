@@ -98,6 +98,7 @@ describe('init and join', { concurrency: false }, () => {
   test('init continues after an interrupted initdb, and after a stop', async () => {
     mkdirSync(join(solo.data, 'pgkeeper-initdb', 'base'), { recursive: true });
     await ends(init(solo, '--port', port(solo), '--async', '--cluster', "it's"), 0);
+    assert.match(solo.text('postgresql.conf'), /keepalive_time = '1s'\npg_keeper\.keepalive_count = '5'/);
     await postgres('pg_ctl', 'stop', '-D', solo.data);
     const configuration = solo.text('postgresql.conf') + solo.text('pg_hba.conf');
     await ends(init(solo), 0, /start the server/);

@@ -33,6 +33,7 @@ import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
 import { generatePassword, givenPassword, newPassfile, storedPassword, workerRole } from './password.js';
 import {
   betterDefaults,
+  failoverTimeUnless,
   refuseBadSettings,
   settingsInBlock,
   socketFolder,
@@ -100,7 +101,12 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ? await newServerPart(options, request, place, owner, earlier)
       : await runningPart(options, request, place, facts, dataDirectory);
   const { passfile, password } = await secretOf(options, owner, dataDirectory, earlier, facts);
+  const named = [
+    ...(directory?.contents.entries ?? []).map(({ name }) => name),
+    ...Object.keys(request.settings),
+  ];
   const settings = {
+    ...failoverTimeUnless(named),
     ...(options.service ? { 'pg_keeper.log_format': 'text' } : {}),
     ...earlier,
     ...part.settings,

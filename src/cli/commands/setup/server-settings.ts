@@ -23,6 +23,12 @@ export const betterDefaults: SettingValues = {
   max_slot_wal_keep_size: '10GB',
 };
 
+/** T = 5 s for a new cluster, unless one of the `named` settings shows that the operator has chosen. */
+export function failoverTimeUnless(named: readonly string[]): SettingValues {
+  const isChosen = named.some((name) => /^pg_keeper\.(keepalives?_|lease_ttl)/.test(name));
+  return isChosen ? {} : { 'pg_keeper.keepalive_time': '1s', 'pg_keeper.keepalive_count': '5' };
+}
+
 /** A server that no package manages keeps one log file for each day of the week. */
 export const weeklyLog: SettingValues = {
   logging_collector: 'on',

@@ -117,7 +117,7 @@ export const unseenRenewals: readonly Scenario[] = [
   {
     name: 'I21 the worker of a silent master renews late, and its vote is reset before the next poll',
     why: 'the previous poll came before the renewal, so the session may seem to have timed out',
-    setting: { nodes: 3, names: '' },
+    setting: { nodes: 3, names: '', neverMaster: ['n3'] },
     script(stage) {
       stage.cut('n1', 'n2');
       const session = [...stage.server('n3').sessions].find(({ owner }) => owner === 'n1');

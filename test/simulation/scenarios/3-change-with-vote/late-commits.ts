@@ -13,7 +13,7 @@ const alwaysNotifies: Without = {
   inModel(cluster) {
     for (const { server } of cluster.hosts) server.alwaysNotifies = true;
   },
-  shows: /n2 is master|n1 decides went-async/,
+  shows: /n2 is master|server-retired|n1 decides went-async/,
 };
 
 const shortLease = { nodes: 3, names: 'ANY 1 (n2, n3)', settings: { leaseTtlMs: 1000 } };
@@ -49,14 +49,14 @@ export const lateCommits: readonly Scenario[] = [
       degrade(stage);
       const { server } = stage.host('n1');
       stage.at('n1', 'sync-change', () => {
-        server.diskMs = 9000;
+        server.diskMs = 15_000;
       });
       comesBack(stage, 'n3');
       stage.until('the cluster state is being flushed', () => server.committing !== null);
       server.diskMs = 0;
       // The member is connected, but receives no further commit.
       stage.stallStream('n3');
-      writeOften(stage, 'n1', 12_000);
+      writeOften(stage, 'n1', 18_000);
       stage.powerOff('n1');
       stage.run(30_000);
     },
@@ -79,6 +79,7 @@ export const lateCommits: readonly Scenario[] = [
       stage.at('n2', 'promoted', () => stage.write('n2'));
       stage.powerOff('n1');
       stage.untilMaster('n2');
+      stage.expectNotDecided('server-retired', 'n2');
     },
     without: alwaysNotifies,
   },

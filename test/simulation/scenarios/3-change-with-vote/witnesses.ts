@@ -300,8 +300,11 @@ export const witnesses: readonly Scenario[] = [
       stage.untilMaster('n2', 30_000);
     },
     without: {
-      rule: 'a round of votes waits for an answer that is on its way',
-      replacements: one('core/election/voting.js', ' && !isAnswerOnItsWay(k, turn, e, asked)', ''),
+      rule: 'a round of votes allows for slow polls, and waits for an answer that is on its way',
+      replacements: [
+        ...one('core/election/voting.js', ' && !isAnswerOnItsWay(k, turn, e, asked)', ''),
+        ...one('core/election/voting.js', 'roundTripsPerVote * e.roundTripMs', '0'),
+      ],
       shows: /n2 is master/,
     },
   },
