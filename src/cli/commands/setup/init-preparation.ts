@@ -106,7 +106,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...Object.keys(request.settings),
   ];
   const settings = {
-    ...failoverTimeUnless(named),
+    // T must stay the same on all nodes of an existing cluster.
+    ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
     ...(options.service ? { 'pg_keeper.log_format': 'text' } : {}),
     ...earlier,
     ...part.settings,
