@@ -13,6 +13,14 @@ if (major < 20 || (major === 20 && minor < 19)) {
   );
   process.exit(2);
 }
-await import('./main.js');
+
+// The form in which a worker starts its guard.
+const [command, first, dataDirectory = '', second, nodeName, surplus] = process.argv.slice(2);
+const isGuard = command === 'guard' && first === '-D' && second === '--node-name' && surplus === undefined;
+if (isGuard && nodeName !== undefined) {
+  // The guard computes next to nothing, and the optimizing compiler would take 4 MB.
+  (await import('node:v8')).setFlagsFromString('--no-opt');
+  await (await import('./guard-main.js')).guardMain({ dataDirectory, nodeName });
+} else await import('./main.js');
 
 export {};

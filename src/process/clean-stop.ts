@@ -10,6 +10,7 @@ import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { createFile, replaceFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
+import { forgetHandover, handoverMarkerOf } from './fence-files.js';
 import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js';
 
 const archivePollBoundMs = 5000;
@@ -20,21 +21,13 @@ const endBoundMs = 10_000;
 /** pg_ctl polls only ten times a second, which would lengthen the outage. */
 const pollMs = 3;
 
-function noteOf(dataDirectory: string): string {
-  return join(dataDirectory, 'pgkeeper.handover');
-}
-
-export function forgetHandover(dataDirectory: string): void {
-  rmSync(noteOf(dataDirectory), { force: true });
-}
-
 /**
  * Was the server stopped for a handover that never finished? A marker older than its last start is ignored.
  */
 export function wasHandingOver(dataDirectory: string): boolean {
   try {
     const started = statSync(join(dataDirectory, 'postmaster.opts')).mtimeMs;
-    return statSync(noteOf(dataDirectory)).mtimeMs >= started;
+    return statSync(handoverMarkerOf(dataDirectory)).mtimeMs >= started;
   } catch {
     return false;
   }
@@ -100,7 +93,7 @@ export interface CleanStop {
 export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: StopRequest): Promise<CleanStop> {
   // The marker need not survive a power failure, because the server is started when the host boots.
   forgetHandover(dataDirectory);
-  createFile(noteOf(dataDirectory));
+  createFile(handoverMarkerOf(dataDirectory));
   const until = performance.now() + deadlineMs;
   const command = byCommand?.();
   const isAlive = command === undefined ? interrupt(dataDirectory) : underCommand(dataDirectory, command);

@@ -2,22 +2,15 @@
  * Controls one PostgreSQL server through its processes and files: inspect, kill, start, stop, fence, rewind
  * and copy. A fenced server can start only as a standby that follows nobody. No decisions are made here.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fencedConninfo } from '../core/detection/following.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import { postmasterEnvironment } from './archive/archive-command.js';
 import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
-import {
-  allowMasterAgain,
-  type CleanStop,
-  fencedMeanwhile,
-  forgetHandover,
-  stopCleanly,
-} from './clean-stop.js';
-import { changeConfiguration, replaceFile, tryToCreateFile } from './configuration-change.js';
+import { allowMasterAgain, type CleanStop, fencedMeanwhile, stopCleanly } from './clean-stop.js';
+import { changeConfiguration, tryToCreateFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
 import { restoreFromAside } from './copy/kept-files.js';
@@ -25,6 +18,7 @@ import { setLostWalAside } from './copy/lost-wal.js';
 import { hasOtherWal } from './copy/other-wal.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
+import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
 import { endAllProcesses, endWalReceiver, serverProcesses } from './processes.js';
@@ -151,9 +145,7 @@ class LocalServerControl implements ServerControl {
 
   forbidWritableStart(): void {
     this.#fencings += 1;
-    // An interrupted rewind may have left a named pipe there.
-    const isThere = statSync(this.#standbySignal, { throwIfNoEntry: false })?.isFile() === true;
-    if (!isThere) replaceFile(this.#standbySignal, '');
+    writeStandbySignal(this.#data);
   }
 
   hinderWritableStart(): Promise<void> {
@@ -162,15 +154,8 @@ class LocalServerControl implements ServerControl {
   }
 
   markFenced(names: string | null, diverged = false): void {
-    this.forbidWritableStart();
-    changeConfiguration(this.#autoConf, {
-      primary_conninfo: fencedConninfo(this.followed()),
-      ...withoutRecoveryTarget(this.#data),
-      'pg_keeper.fenced': 'on',
-      ...(diverged ? { 'pg_keeper.diverged': 'on' } : {}),
-      ...(names === null ? {} : { synchronous_standby_names: names }),
-    });
-    forgetHandover(this.#data);
+    this.#fencings += 1;
+    writeFence(this.#data, names, diverged);
   }
 
   followed(): string {

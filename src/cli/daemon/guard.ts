@@ -1,5 +1,8 @@
-/** `pgkeeper guard`: started by a worker, not by an operator. */
-import { createLogger, goOnWithoutReader, lineStyleOf } from '../../logging.js';
+/**
+ * `pgkeeper guard`: started by a worker, not by an operator. It runs on every node all the time, so it loads
+ * no library.
+ */
+import { goOnWithoutReader, lineStyleOf, warningLine } from '../../log-lines.js';
 import { logWriter } from '../../process/disk/log-relay.js';
 import { runGuard } from '../../process/guard/guard.js';
 import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
@@ -14,7 +17,7 @@ export async function runGuardCommand(options: GuardCommandOptions): Promise<Exi
   process.title = `pg_keeper: ${nodeName} (guard)`;
   goOnWithoutReader();
   const style = lineStyleOf(process.env['PGKEEPER_LOG_FORMAT'] ?? 'auto');
-  const logger = createLogger('info', nodeName, () => style, logWriter(dataDirectory));
-  await runGuard({ dataDirectory, log: (reason, message) => logger.warn({ reason }, message) });
+  const write = logWriter(dataDirectory);
+  await runGuard({ dataDirectory, log: (reason, text) => write(warningLine(nodeName, reason, text, style)) });
   return exitCodes.done;
 }

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../../core/model/types.js';
-import { bareControl } from '../bare-control.js';
 import { tryToCreateFileInThread } from '../configuration-change.js';
 import { Disk } from '../disk/disk.js';
 import { markAfterThaw, markBoundMs } from '../disk/frozen-fence.js';
+import { writeFence } from '../fence-files.js';
 import { HeldDirectory } from '../held-directory.js';
 import { killServer, serverProcesses } from '../processes.js';
 import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.js';
@@ -149,7 +149,6 @@ class ServerGuard {
   async #endServer(syncWished: boolean, lateMs: number): Promise<void> {
     this.#ending = true;
     const { log } = this.#options;
-    const control = bareControl(() => this.#path());
     // Create standby.signal first, so that a supervisor cannot restart the server as a master. The kill must
     // not wait for a disk or for a reader of the log. The fence is made durable afterwards, with retries.
     await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalBoundMs);
@@ -161,7 +160,7 @@ class ServerGuard {
     );
     const marked = () => {
       try {
-        control.markFenced(syncWished ? holdNames : null);
+        writeFence(this.#path(), syncWished ? holdNames : null);
         return true;
       } catch {
         return this.#directory?.isDeleted() === true;

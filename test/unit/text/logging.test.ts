@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { fstatSync } from 'node:fs';
 import { test } from 'node:test';
-import { createLogger, type LineStyle, lineStyleOf } from '../../../src/logging.js';
+import { type LineStyle, lineStyleOf, warningLine } from '../../../src/log-lines.js';
+import { createLogger } from '../../../src/logging.js';
 
 function lineIn(style: LineStyle, message = 'n2 does not answer'): string {
   let written = '';
@@ -43,4 +44,21 @@ test('text is for journald only if JOURNAL_STREAM names the standard output', ()
   assert.equal(lineStyleOf('text'), 'journal');
   assert.equal(lineStyleOf('json'), 'json');
   assert.equal(lineStyleOf('auto'), process.stdout.isTTY ? 'terminal' : 'json');
+});
+
+test('a warning of the guard looks like one that pino writes', () => {
+  const withoutTime = (line: string) => line.replace(/"time":\d+|^[\d:.TZ-]+/, '');
+  for (const style of ['json', 'terminal', 'text', 'journal'] as const) {
+    const lines: string[] = [];
+    const logger = createLogger(
+      'info',
+      'n1',
+      () => style,
+      (line) => lines.push(line),
+    );
+    logger.warn({ reason: 'guard-failed' }, 'a "b"\nc');
+    assert.deepEqual(lines.map(withoutTime), [
+      withoutTime(warningLine('n1', 'guard-failed', 'a "b"\nc', style)),
+    ]);
+  }
 });

@@ -1,0 +1,15 @@
+/** Runs the guard without the parser of the command line, which would stay in its memory. See pgkeeper.ts. */
+import { maskedMessageOf } from '../text/error-text.js';
+import { type GuardCommandOptions, runGuardCommand } from './daemon/guard.js';
+import { exitCodes } from './terminal/exit-codes.js';
+import { say, untilRead } from './terminal/output.js';
+
+export async function guardMain(options: GuardCommandOptions): Promise<void> {
+  process.exitCode = await runGuardCommand(options).catch((error: unknown) => {
+    say(`pgkeeper: ${maskedMessageOf(error)}`);
+    return exitCodes.failed;
+  });
+  await untilRead();
+  // A test write that waits for a disk must not keep the process alive.
+  setTimeout(() => process.exit(), 200).unref();
+}
