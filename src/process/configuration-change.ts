@@ -30,13 +30,13 @@ export function changeConfiguration(path: string, changes: Readonly<Record<strin
     return raw !== '' && !(found && Object.hasOwn(changes, found.name));
   });
   const added = Object.entries(changes).flatMap(([name, value]) =>
-    value === null ? [] : [`${name} = ${quote(value)}`],
+    value === null ? [] : [settingLine(name, value)],
   );
   replaceFile(path, bytesOfText(`${[...kept, ...added].join('\n')}\n`));
 }
 
-function quote(value: string): string {
-  return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
+export function settingLine(name: string, value: string): string {
+  return `${name} = '${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
 }
 
 /** Creates an empty file, if missing, with the owner of its folder. Does not wait for an fsync. */

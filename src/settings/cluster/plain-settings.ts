@@ -1,11 +1,12 @@
 /** Turns the settings of `pgkeeper set` into plain lines of postgresql.conf, for a node that leaves pgkeeper. */
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { reportFileName } from './report.js';
-import { isIncludeLine, parseSetFile, setFileOf, settingLine, textIfThere, writeLike } from './set-file.js';
+import { isIncludeLine, parseSetFile, setFileOf, textIfThere, writeLike } from './set-file.js';
 
 /**
  * The values take the place of the include line, so the same ones stay in force and no reload is needed. The

@@ -6,6 +6,7 @@
 import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { SettingRow } from '../../postgres/cluster-settings.js';
+import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 
 export const setFileName = 'pgkeeper.set.conf';
@@ -16,10 +17,6 @@ export type SetLine = Pick<SettingRow, 'name' | 'value' | 'setAt'>;
 
 export function setFileOf(configFile: string): string {
   return join(dirname(configFile), setFileName);
-}
-
-export function settingLine(name: string, value: string): string {
-  return `${name} = '${value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n')}'`;
 }
 
 export function formatSetFile(lines: readonly SetLine[]): string {

@@ -5,11 +5,12 @@
 import { chown, copyFile, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
+import { settingLine } from '../../process/configuration-change.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { type CommandResult, runProgram } from '../../process/run-command.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseList } from '../../text/setting-values.js';
-import { settingLine, textIfThere } from './set-file.js';
+import { textIfThere } from './set-file.js';
 
 export interface TrialStart {
   readonly postgres: string;

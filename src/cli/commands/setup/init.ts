@@ -10,24 +10,15 @@ import { shellWord } from '../../terminal/command-advice.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
 import { refused } from '../clone/target.js';
-import { call } from '../nodes.js';
 import { newServerRules, workerRules } from './hba-rules.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './init-preparation.js';
-import {
-  directoryAt,
-  hbaFileOf,
-  isRunning,
-  refuseRestartWithoutConsent,
-  reloadServer,
-  restartServer,
-  startServer,
-} from './local-server.js';
+import { directoryAt, hbaFileOf, isRunning, refuseRestartWithoutConsent } from './local-server.js';
 import { backupEnding, blockIn, editFile, withBlock } from './marked-block.js';
 import { createServer } from './new-server.js';
+import { configurationStep, installSteps, register, workerSteps } from './node-steps.js';
 import { scramVerifier, storePassword, workerRole } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
-import { makeSocketFolder, writeSettings } from './server-settings.js';
-import { installServices, startWorker } from './services.js';
+import { writeSettings } from './server-settings.js';
 import { migrationAs, withSuperuser } from './superuser.js';
 
 export async function runInit(options: InitOptions): Promise<ExitCode> {
@@ -58,7 +49,7 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
 
 function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
   const { server, directory, settings, networks, passfile, password, restartFor, login } = ready;
-  const { dataDirectory, binDirectory, services } = server;
+  const { dataDirectory, binDirectory } = server;
   const rules = (hbaFile: string): void =>
     editFile(hbaFile, (text) => {
       // A second run without --network must not lock out the nodes of the first.
@@ -89,47 +80,26 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
     text: `keep the password of ${workerRole} in ${passfile}`,
     run: () => storePassword(login.owner, passfile, workerRole, password),
   });
-  if (services !== null)
-    steps.push({
-      text: `install ${[...services.files.keys()].join(' and ')}`,
-      run: () => installServices(services),
-    });
-  if (restartFor.length > 0)
-    steps.push({
-      text: `restart the server, for ${restartFor.join(', ')}`,
-      run: () => restartServer(server),
-    });
-  else if (isRunning(dataDirectory))
-    steps.push({ text: 'reload the server', run: () => reloadServer(dataDirectory) });
-  else
-    steps.push({
-      text: 'start the server',
-      run: () => {
-        makeSocketFolder(login.owner, settings);
-        return startServer(server);
-      },
-    });
-  return steps;
+  return [
+    ...steps,
+    ...installSteps(server),
+    configurationStep(server, { owner: login.owner, settings, runs: isRunning(dataDirectory), restartFor }),
+  ];
 }
 
 function registrySteps(ready: PreparedInit, { name, dbname }: InitOptions): readonly Step[] {
   const { server, login, conninfo } = ready;
-  const { services } = server;
   const inSql = (work: (session: Session) => Promise<void>) => (): Promise<void> =>
     withSuperuser(directoryAt(server.dataDirectory), login, work);
-  const register = async ({ client }: Session): Promise<void> => {
-    const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
-    if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
-  };
   return [
     {
       text: `create the registry in the database ${dbname}, and the role ${workerRole}`,
       run: inSql((session) => createRegistry(session, ready)),
     },
-    ...(services === null ? [] : [{ text: `start ${services.worker}`, run: () => startWorker(services) }]),
+    ...workerSteps(server),
     {
       text: `register ${name} as the master, at ${withKeywords(conninfo, { passfile: null })}`,
-      run: inSql(register),
+      run: inSql((session) => register(session, name, conninfo)),
     },
   ];
 }

@@ -19,7 +19,7 @@ import { KeptWal } from '../clone/kept-wal.js';
 import { copyStandby } from '../clone/standby-copy.js';
 import { replayOf, streamOn } from '../clone/streaming.js';
 import { refused } from '../clone/target.js';
-import { call, waitForVote } from '../nodes.js';
+import { waitForVote } from '../nodes.js';
 import { withRulesOf } from './hba-rules.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
 import { clusterSettings } from './join-settings.js';
@@ -29,17 +29,14 @@ import {
   hbaFileOf,
   isRunning,
   refuseRestartWithoutConsent,
-  reloadServer,
-  restartServer,
-  startServer,
   stopServer,
 } from './local-server.js';
 import { backupEnding, editFile } from './marked-block.js';
 import { makeDataDirectory } from './new-server.js';
+import { configurationStep, installSteps, register, workerSteps } from './node-steps.js';
 import { storePassword } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
-import { makeSocketFolder, settingsInBlock, writeSetFile, writeSettings } from './server-settings.js';
-import { installServices, startWorker } from './services.js';
+import { settingsInBlock, writeSetFile, writeSettings } from './server-settings.js';
 
 interface Outcome {
   voting: boolean;
@@ -81,7 +78,7 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
 
 function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
   const { source, server, owner, passfile, copies, origin, settings } = ready;
-  const { dataDirectory, services } = server;
+  const { dataDirectory } = server;
   const { password } = source;
   const steps: Step[] = [];
   if (ready.replacesUnused)
@@ -108,24 +105,16 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
         configure(ready, options, dataDirectory, directory.configFile, hbaFileOf(directory));
       },
     });
-  if (services !== null)
-    steps.push({
-      text: `install ${[...services.files.keys()].join(' and ')}`,
-      run: () => installServices(services),
-    });
-  if (ready.needsRestart)
-    steps.push({ text: 'restart the server, for listen_addresses', run: () => restartServer(server) });
-  else if (!copies && isRunning(dataDirectory))
-    steps.push({ text: 'reload the server', run: () => reloadServer(dataDirectory) });
-  else
-    steps.push({
-      text: 'start the server',
-      run: () => {
-        makeSocketFolder(owner, settings);
-        return startServer(server);
-      },
-    });
-  return steps;
+  return [
+    ...steps,
+    ...installSteps(server),
+    configurationStep(server, {
+      owner,
+      settings,
+      runs: !copies && isRunning(dataDirectory),
+      restartFor: ready.needsRestart ? ['listen_addresses'] : [],
+    }),
+  ];
 }
 
 async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): Promise<void> {
@@ -178,18 +167,16 @@ function configure(
 
 function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
   const { source, server, conninfo } = ready;
-  const { services } = server;
   const { name } = options;
   const { host, port } = targetOf(conninfo);
-  const register = async ({ client }: Session): Promise<void> => {
-    const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
-    if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
-  };
   const isMaster = source.master.name === name;
   return [
     ...(isMaster ? [] : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name) }]),
-    ...(services === null ? [] : [{ text: `start ${services.worker}`, run: () => startWorker(services) }]),
-    { text: `register ${name} at ${host}:${port}`, run: () => onPresentMaster(source, register) },
+    ...workerSteps(server),
+    {
+      text: `register ${name} at ${host}:${port}`,
+      run: () => onPresentMaster(source, (session) => register(session, name, conninfo)),
+    },
     {
       text: 'wait for its vote',
       run: () => onPresentMaster(source, (session) => untilItCounts(session, ready, name, outcome)),

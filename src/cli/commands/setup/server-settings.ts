@@ -3,12 +3,12 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatConninfo } from '../../../core/formats/conninfo.js';
-
+import { settingLine } from '../../../process/configuration-change.js';
 import { parseLine } from '../../../process/configuration-file.js';
 import { runProgram } from '../../../process/run-command.js';
 import { textOf } from '../../../process/text-of.js';
 import { judge } from '../../../settings/check.js';
-import { formatSetFile, includeLine, setFileOf, settingLine } from '../../../settings/cluster/set-file.js';
+import { formatSetFile, includeLine, setFileOf } from '../../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../../settings/sources.js';
 import { blockIn, editFile, fileText, withBlock } from './marked-block.js';
 import { type SettingValues, wrongUsage } from './options.js';

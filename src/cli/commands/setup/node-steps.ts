@@ -1,0 +1,49 @@
+/** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
+import type { Session } from '../../connection/session.js';
+import { call } from '../nodes.js';
+import { type LocalServer, reloadServer, restartServer, startServer } from './local-server.js';
+import type { SettingValues } from './options.js';
+import type { ServerOwner } from './owner.js';
+import type { Step } from './plan.js';
+import { makeSocketFolder } from './server-settings.js';
+import { installServices, startWorker } from './services.js';
+
+export function installSteps({ services }: LocalServer): readonly Step[] {
+  if (services === null) return [];
+  return [
+    { text: `install ${[...services.files.keys()].join(' and ')}`, run: () => installServices(services) },
+  ];
+}
+
+export function workerSteps({ services }: LocalServer): readonly Step[] {
+  return services === null ? [] : [{ text: `start ${services.worker}`, run: () => startWorker(services) }];
+}
+
+interface NewConfiguration {
+  readonly owner: ServerOwner;
+  readonly settings: SettingValues;
+  /** Whether the server will be running when this step begins. */
+  readonly runs: boolean;
+  readonly restartFor: readonly string[];
+}
+
+/** Puts the new configuration into force. */
+export function configurationStep(
+  server: LocalServer,
+  { owner, settings, runs, restartFor }: NewConfiguration,
+): Step {
+  if (restartFor.length > 0)
+    return { text: `restart the server, for ${restartFor.join(', ')}`, run: () => restartServer(server) };
+  if (runs) return { text: 'reload the server', run: () => reloadServer(server.dataDirectory) };
+  const run = (): Promise<void> => {
+    makeSocketFolder(owner, settings);
+    return startServer(server);
+  };
+  return { text: 'start the server', run };
+}
+
+/** Does nothing if an earlier run has registered the node. */
+export async function register({ client }: Session, name: string, conninfo: string): Promise<void> {
+  const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
+  if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+}
