@@ -1,8 +1,17 @@
 /** A host on which tests run `init`, `join` and `uninstall` as a user would, and which they can clean up. */
 import { type StdioOptions, spawn } from 'node:child_process';
-import { chownSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { connectingAs, ownerFor } from '../../src/cli/commands/setup/owner.js';
 import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { openClient } from '../../src/postgres/connect.js';
@@ -107,5 +116,10 @@ export class SetupHost {
     await this.crash();
     for (const ending of socket ? ['', '.lock'] : [])
       rmSync(`${socket}/.s.PGSQL.${port}${ending}`, { force: true });
+    // The third server on one port gets a socket folder in its owner's home.
+    if (socket?.endsWith(`/socket-${this.name}`)) {
+      rmdirSync(socket);
+      if (readdirSync(dirname(socket)).length === 0) rmdirSync(dirname(socket));
+    }
   }
 }
