@@ -104,6 +104,7 @@ select set_config('application_name', $1, false),
       or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
   current_setting('restore_command') <> '' as reads_archive,
+  current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
   current_setting('primary_conninfo') as primary_conninfo,
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
@@ -133,6 +134,7 @@ export interface ObservationRow {
   readonly at_end: boolean;
   readonly held_up: boolean;
   readonly reads_archive: boolean;
+  readonly is_delayed: boolean;
   readonly wal_receiver: {
     status: string;
     host: string | null;
@@ -172,6 +174,8 @@ export type RegistryJson = Omit<Registry, 'voters' | 'nodes' | 'systemIdentifier
 
 function withWholeConninfo(voter: Voter): Voter {
   const conninfo = wholeConninfo(voter.conninfo);
+  const replicas = voter.replicas?.map((one) => ({ ...one, conninfo: wholeConninfo(one.conninfo) }));
+  if (replicas !== undefined) return { ...voter, conninfo, replicas };
   return conninfo === voter.conninfo ? voter : { ...voter, conninfo };
 }
 
@@ -217,6 +221,7 @@ export function observationOf(row: ObservationRow): Observation {
     waitsForWal: row.in_recovery && row.at_end,
     replayHeldUp: row.replay_paused || row.held_up,
     readsArchive: row.reads_archive,
+    isDelayed: row.is_delayed,
     walReceiver:
       receiver === null
         ? null

@@ -22,6 +22,17 @@ export interface Voter {
   readonly pause?: 'on' | 'ending';
   /** Set on the registered master: the request that it has to carry out. */
   readonly request?: OpenRequest;
+  /** Set on the first registered node: the replicas of the cluster (replicas.ts). */
+  readonly replicas?: readonly Replica[];
+}
+
+/** A row of pgkeeper.replica_info. */
+export interface Replica {
+  readonly name: string;
+  readonly conninfo: string;
+  /** The node or replica to stream from; null = the master. */
+  readonly upstream: string | null;
+  readonly seqno: number;
 }
 
 /** A row of pgkeeper.requests that is not finished. */
@@ -148,6 +159,8 @@ export interface Observation {
   readonly waitsForWal: boolean;
   /** The standby's replay is blocked by a pause, an apply delay or a recovery conflict. */
   readonly replayHeldUp: boolean;
+  /** recovery_min_apply_delay is set. */
+  readonly isDelayed?: boolean;
   /** restore_command is set: as a standby it takes WAL from an archive, too. */
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;

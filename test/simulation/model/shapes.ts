@@ -20,6 +20,7 @@ function shapedVoter(voter: Voter): Voter {
     priority: voter.priority,
     pause: voter.pause,
     request: voter.request,
+    replicas: voter.replicas,
   };
   return shaped as Voter;
 }
