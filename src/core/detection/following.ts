@@ -29,8 +29,8 @@ export function followConninfo(
     port: String(address?.port ?? 5432),
     // The host name may not resolve on every node.
     hostaddr: keywordOf(target.conninfo, 'hostaddr') ?? null,
-    // PostgreSQL 17 needs dbname to synchronize logical slots.
-    dbname: keywordOf(present, 'dbname') ?? null,
+    // Streaming ignores dbname. The slot sync worker of PostgreSQL 17 connects to that database.
+    dbname: keywordOf(present, 'dbname') || target.database,
     target_session_attrs: null,
     ...changedPassword(base, target),
     application_name: node.name,

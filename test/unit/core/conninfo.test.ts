@@ -160,6 +160,8 @@ test('a re-pointed standby keeps its own credentials and carries the ballot', ()
     application_name: 'n2',
     fallback_application_name: 'pgkeeper:7',
   });
+  // A former master has no primary_conninfo. Its slot sync worker needs a database.
+  assert.equal(keywords(followConninfo(voter('n2'), '', voter('n3'), '', 'user=rep'))['dbname'], 'd');
   // hostaddr is copied along with host, because the name may not resolve everywhere.
   const known = { ...voter('n3'), conninfo: 'host=n3 hostaddr=10.0.0.3 port=6000' };
   const byAddress = keywords(followConninfo(voter('n2'), 'host=old hostaddr=10.0.0.9', known, ballotText(7)));

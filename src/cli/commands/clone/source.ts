@@ -45,13 +45,13 @@ export function upstreamOf({ conninfo, master }: CloneSource, slot: string | nul
  * environment.
  */
 export function primaryConninfo(conninfo: string, upstream: string, name: string): string {
-  const { user } = targetOf(conninfo);
+  const { user, database } = targetOf(conninfo);
   const { host, port } = targetOf(upstream);
   return withKeywords(withOwnPassword(conninfo), {
     host,
     port: String(port),
     user,
-    dbname: null,
+    dbname: database,
     hostaddr: keywordOf(upstream, 'hostaddr') ?? null,
     target_session_attrs: null,
     application_name: name,

@@ -238,7 +238,7 @@ async function bringBack(
       follow: followConninfo(
         self,
         present,
-        { ...self, conninfo: withOwnPassword(source) },
+        { ...self, conninfo: withOwnPassword(source), database: targetOf(source).database },
         ballotText(epoch),
       ),
       sameNumberTwice,

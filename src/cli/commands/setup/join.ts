@@ -158,7 +158,10 @@ function configure(
   // A standby that cascaded has a slot only on its former upstream server.
   const slot = lastValue(ready.target.entries, 'primary_slot_name') ?? '';
   const hasForeignSlot = slot !== '' && !source.slots.includes(slot);
-  const upstream = withKeywords(source.master.conninfo, { dbname: null, application_name: name });
+  const upstream = withKeywords(source.master.conninfo, {
+    dbname: targetOf(source.master.conninfo).database,
+    application_name: name,
+  });
   changeConfiguration(join(folder, 'postgresql.auto.conf'), {
     primary_conninfo: upstream,
     ...(hasForeignSlot ? { primary_slot_name: '' } : {}),
