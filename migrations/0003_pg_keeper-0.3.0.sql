@@ -2,6 +2,17 @@
 
 -- Up Migration
 
+create table pgkeeper.replica_info (
+  seqno    integer not null default nextval('pgkeeper.node_info_seqno_seq'),
+  name     text    not null,
+  conninfo text    not null,
+  upstream text,
+  constraint replica_info_pkey primary key (seqno),
+  constraint replica_info_name_key unique (name),
+  constraint replica_info_name_check check (name <> '' and octet_length(name) <= 63),
+  constraint replica_info_conninfo_check check (conninfo <> '')
+);
+
 create index events_history on pgkeeper.events (code, node, epoch, id)
   where code in ('master-ready', 'lease-kept', 'promoting', 'election-started', 'handover-received',
     'operator-failover', 'master-crashed', 'master-suspected', 'master-seen-by-peer', 'former-master', 'node-lost',
@@ -681,6 +692,35 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.registry_json() returns jsonb
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select coalesce(jsonb_agg(v.voter order by v.seqno), '[]')
+  from (select n.seqno, jsonb_build_object('name', n.name, 'kind', 'node', 'conninfo', n.conninfo,
+                                           'database', current_database(), 'seqno', n.seqno)
+                        || jsonb_strip_nulls(jsonb_build_object(
+                             'maintenance', nullif(p.maintenance, false), 'priority', p.priority,
+                             'pause', (select nullif(c.pause, 'off') from pgkeeper.cluster_plan c)))
+                        || coalesce((select jsonb_build_object('request', jsonb_build_object(
+                                              'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch))
+                                     from pgkeeper.requests r
+                                     where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}')
+                        || coalesce((select jsonb_build_object('replicas', jsonb_agg(jsonb_build_object(
+                                              'name', r.name, 'conninfo', r.conninfo, 'upstream', r.upstream, 'seqno', r.seqno) order by r.seqno))
+                                     from pgkeeper.replica_info r
+                                     where n.seqno = (select min(f.seqno) from pgkeeper.node_info f)
+                                     having count(*) > 0), '{}') as voter
+        from pgkeeper.node_info n
+        left join pgkeeper.node_plan p on p.name = n.name
+        union all
+        select w.seqno, jsonb_build_object('name', w.name, 'kind', 'witness', 'conninfo', w.conninfo,
+                                           'database', w.database, 'seqno', w.seqno,
+                                           'identity', jsonb_build_object('token', w.token, 'systemIdentifier', w.system_identifier,
+                                                                          'timeline', w.timeline, 'address', w.address))
+        from pgkeeper.witness_info w) v
+$$;
+
 create or replace function pgkeeper.give_way() returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -750,7 +790,7 @@ begin
   if operation = 'UPDATE' then
     select string_agg(key, ', ') into edited
       from jsonb_each(before) b join jsonb_each(after) a using (key)
-      where key <> 'conninfo' and a.value <> b.value;
+      where key not in ('conninfo', 'upstream') and a.value <> b.value;
     if edited is null then
       return;
     end if;
@@ -764,15 +804,14 @@ begin
       when 'INSERT' then format('%s "%s" cannot be registered by INSERT', kind, named)
       when 'UPDATE' then format('%s of %s "%s" cannot be changed by UPDATE', edited, kind, named)
       when 'DELETE' then format('%s "%s" cannot be removed by DELETE', kind, named)
-      else format('the %s cannot be removed by TRUNCATE', case kind when 'node' then 'nodes' else 'witnesses' end) end
+      else format('the %s cannot be removed by TRUNCATE', case kind when 'witness' then 'witnesses' else kind || 's' end) end
     using errcode = 'object_not_in_prerequisite_state',
           detail = format('The workers rely on pgkeeper.%s_info, so only conninfo may be changed directly. To repair the table '
                           'anyway, run in this session: SET pg_keeper.edit_node_info = on.', kind),
           hint = case
-            when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
-            when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
-            when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
-            when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
+            when operation = 'INSERT' then format('SELECT pgkeeper.add_%s(%L, ''...''); it checks the server first.', kind, named)
+            when kind <> 'node' and operation = 'TRUNCATE' then format('SELECT pgkeeper.del_%s(...);', kind)
+            when kind <> 'node' and operation = 'DELETE' then format('SELECT pgkeeper.del_%s(%L);', kind, named)
             when kind = 'witness' then
               format('Add the server under another name with SELECT pgkeeper.add_witness(...), then remove this entry: SELECT pgkeeper.del_witness(%L).', named)
             when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
@@ -780,7 +819,7 @@ begin
               'To remove the master, switch over first: SELECT pgkeeper.switchover().'
             when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
             when edited ~ '\m(name|seqno)\M' then
-              format('Remove it and register it again: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
+              format('Remove it and register it again: SELECT pgkeeper.del_%1$s(%2$L); SELECT pgkeeper.add_%1$s(...).', kind, named)
             when edited ~ '\mis_master\M' then 'To change the master: SELECT pgkeeper.switchover(...).'
             else format('The workers derive it from synchronous_standby_names and from the priorities: SELECT pgkeeper.set_priority(%L, ...).', named) end;
 end
@@ -812,6 +851,12 @@ begin
     raise exception 'witness "%" is registered already', other
       using errcode = 'duplicate_object', hint = 'Names must be unique among nodes and witnesses. Choose another name, or remove the witness with pgkeeper.del_witness.';
   end if;
+  select r.name into other from pgkeeper.replica_info r where lower(r.name collate "C") = lower(node_name collate "C");
+  if found then
+    raise exception 'replica "%" is registered already', other
+      using errcode = 'duplicate_object',
+            hint = format('Choose another name. To turn the replica into a node: SELECT pgkeeper.make_node(%L);', other);
+  end if;
   select n.name into other from pgkeeper.node_info n where lower(n.name collate "C") = lower(node_name collate "C");
   if other = node_name then
     raise exception 'node "%" is registered already', other
@@ -841,6 +886,7 @@ begin
       'database', pg_catalog.current_database(),
       'started', extract(epoch from pg_catalog.pg_postmaster_start_time())::text,
       'port', pg_catalog.current_setting('port'),
+      'delay', pg_catalog.current_setting('recovery_min_apply_delay', true),
       'version', pg_catalog.current_setting('server_version_num')::integer,
       'timeline', case when not pg_catalog.pg_is_in_recovery()
         then ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::integer end,
@@ -976,14 +1022,65 @@ begin
 end
 $$;
 
-create or replace function pgkeeper.check_standby_node(node_name text, conninfo text, facts jsonb) returns void
+create or replace function pgkeeper.check_joining(node_name text, conninfo text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if (select c.system_identifier from pgkeeper.cluster_state c) is distinct from (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
+  end if;
+  -- Refuse a second server under a voter's name. Its commits and its vote would count as that voter's.
+  if exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
+             where v ->> 'name' = node_name and v ->> 'conninfo' <> check_joining.conninfo) then
+    raise exception 'node "%" was removed, and its old server is still a voter', node_name
+      using errcode = 'object_in_use',
+            hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.standby_facts(conninfo text) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline timestamptz := clock_timestamp() + interval '7 s';
+  facts    jsonb := pgkeeper.server_facts(conninfo);
+  notified boolean := false;
+begin
+  while (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < deadline loop
+    if not notified then
+      raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
+      notified := true;
+    end if;
+    perform pg_sleep(0.2);
+    facts := pgkeeper.server_facts(conninfo);
+  end loop;
+  return facts;
+end
+$$;
+
+create or replace function pgkeeper.check_database(facts jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if facts ->> 'database' <> current_database() then
+    raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
+      using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.check_standby_server(node_name text, facts jsonb) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 set standard_conforming_strings = on
 as $$
 declare
-  other  record;
-  theirs jsonb;
   ours   text;
   -- Server addresses that only this host can use; '' is a socket. 127.0.1.1 is not among them: Debian gives
   -- it to the host's own name, which works from other hosts too.
@@ -1020,21 +1117,42 @@ begin
                             (select n.name from pgkeeper.node_info n where n.is_master));
     end if;
   end if;
-  perform pgkeeper.check_streaming(node_name);
-  -- A server streams under one name only. It can therefore only be the duplicate of a node that is not
-  -- streaming now, so query those nodes.
+end
+$$;
+
+create or replace function pgkeeper.refuse_second_name(node_name text, facts jsonb) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other  record;
+  theirs jsonb;
+begin
   for other in
-    select n.name, n.conninfo from pgkeeper.node_info n
-    where not n.is_master
-      and not exists (select from pg_stat_replication r where r.application_name = n.name and r.state = 'streaming')
+    select s.name, s.conninfo, s.kind
+    from (select n.name, n.conninfo, 'node' as kind from pgkeeper.node_info n where not n.is_master
+          union all select r.name, r.conninfo, 'replica' from pgkeeper.replica_info r) s
+    where s.name <> node_name
+      and not exists (select from pg_stat_replication r where r.application_name = s.name and r.state = 'streaming')
   loop
     theirs := pgkeeper.ask(other.conninfo, 'select pg_catalog.json_build_object(''started'','
       ' extract(epoch from pg_catalog.pg_postmaster_start_time())::text, ''port'', pg_catalog.current_setting(''port''))::text', 2000);
     if (theirs ->> 'answer')::jsonb -> 'started' = facts -> 'started' and (theirs ->> 'answer')::jsonb -> 'port' = facts -> 'port' then
       raise exception 'the server is registered already, as "%"', other.name
-        using errcode = 'duplicate_object', hint = format('Remove it under that name first: SELECT pgkeeper.del_node(%L);', other.name);
+        using errcode = 'duplicate_object', hint = format('Remove it under that name first: SELECT pgkeeper.del_%s(%L);', other.kind, other.name);
     end if;
   end loop;
+end
+$$;
+
+create or replace function pgkeeper.check_standby_node(node_name text, conninfo text, facts jsonb) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  perform pgkeeper.check_standby_server(node_name, facts);
+  perform pgkeeper.check_streaming(node_name);
+  perform pgkeeper.refuse_second_name(node_name, facts);
 end
 $$;
 
@@ -1069,8 +1187,6 @@ declare
   identity  text;
   promotion uuid := gen_random_uuid();
   logged    text := pgkeeper.hide_statement();
-  deadline  timestamptz := clock_timestamp() + interval '7 s';
-  notified  boolean := false;
   done      text;
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
@@ -1089,11 +1205,6 @@ begin
   perform pgkeeper.check_conninfo(node_name, conninfo);
   first := not exists (select from pgkeeper.node_info);
   select c.system_identifier into identity from pgkeeper.cluster_state c;
-  if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then
-    raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
-      using errcode = 'object_not_in_prerequisite_state',
-            hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
-  end if;
 
   if first and own <> node_name then
     raise exception 'register the master first: no node is registered yet, and this server is "%" (pg_keeper.node_name), not "%"', own, node_name
@@ -1101,35 +1212,16 @@ begin
             hint = format('Register this server as "%s" with SELECT pgkeeper.add_node(...), then each standby.', own);
   end if;
 
-  -- Refuse a second server under a voter's name. Its commits and its vote would count as that voter's.
-  if not first and exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
-                           where v ->> 'name' = node_name and v ->> 'conninfo' <> add_node.conninfo) then
-    raise exception 'node "%" was removed, and its old server is still a voter', node_name
-      using errcode = 'object_in_use',
-            hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
-  end if;
-
-  facts := pgkeeper.server_facts(conninfo);
-  -- A standby that has just started or lost its stream reconnects after wal_retrieve_retry_interval (5 s by
-  -- default).
-  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < deadline loop
-    if not notified then
-      raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
-      notified := true;
-    end if;
-    perform pg_sleep(0.2);
-    facts := pgkeeper.server_facts(conninfo);
-  end loop;
   if first then
+    facts := pgkeeper.server_facts(conninfo);
     perform pgkeeper.check_first_node(facts);
   else
+    perform pgkeeper.check_joining(node_name, conninfo);
+    facts := pgkeeper.standby_facts(conninfo);
     perform pgkeeper.check_standby_node(node_name, conninfo, facts);
     perform pgkeeper.refuse_beside_lost_node();
   end if;
-  if facts ->> 'database' <> current_database() then
-    raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
-      using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
-  end if;
+  perform pgkeeper.check_database(facts);
   perform pgkeeper.warn_without_worker(node_name, conninfo);
 
   perform from pgkeeper.cluster_state c for update;
@@ -1373,6 +1465,37 @@ as $$
                    and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || node, 63) = a.application_name)
 $$;
 
+create or replace function pgkeeper.check_planned_node(what text, node text) returns boolean
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  found_master boolean;
+  known        text;
+begin
+  if node is null or btrim(node) = '' then
+    raise exception '%: the node must not be %', what, case when node is null then 'NULL' else 'empty' end
+      using errcode = case when node is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give its name, as in pgkeeper.node_info.';
+  end if;
+  select n.is_master into found_master from pgkeeper.node_info n where n.name = node;
+  if found then
+    return found_master;
+  end if;
+  if exists (select from pgkeeper.witness_info w where w.name = node) then
+    raise exception '%: "%" is a witness and has no data', what, node
+      using errcode = 'invalid_parameter_value', hint = 'Name a node; SELECT name FROM pgkeeper.node_info shows them.';
+  elsif exists (select from pgkeeper.replica_info r where r.name = node) then
+    raise exception '%: "%" is a replica, not a node', what, node
+      using errcode = 'invalid_parameter_value', hint = format('A replica is never promoted. To turn it into a node: SELECT pgkeeper.make_node(%L);', node);
+  end if;
+  select string_agg(n.name, ', ' order by n.seqno) into known from pgkeeper.node_info n;
+  raise exception '%: no node is registered as "%"', what, left(node, 63)
+    using errcode = 'invalid_parameter_value',
+          hint = case when known is null then 'No node is registered at all; see pgkeeper.add_node.' else format('The nodes are: %s.', known) end;
+end
+$$;
+
 create or replace function pgkeeper.switchover(target text default null) returns bigint
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -1611,6 +1734,252 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.check_upstream(replica text, upstream text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  chain text[] := array[replica];
+  next  text := upstream;
+begin
+  while next is not null loop
+    if next = any (chain) then
+      raise exception 'replica "%" cannot stream from "%": that would be a cycle (%)', replica, upstream, array_to_string(chain || next, ' -> ')
+        using errcode = 'invalid_parameter_value', hint = 'Name a node, or a replica that does not get its WAL through this one.';
+    end if;
+    chain := chain || next;
+    next := (select r.upstream from pgkeeper.replica_info r where r.name = next);
+  end loop;
+  if exists (select from pgkeeper.witness_info w where w.name = upstream) then
+    raise exception '"%" is a witness and has no WAL to stream', upstream
+      using errcode = 'invalid_parameter_value', hint = 'Name a node or a replica as upstream. Without an upstream, a replica streams from the master.';
+  elsif upstream not in (select n.name from pgkeeper.node_info n union all select r.name from pgkeeper.replica_info r) then
+    raise exception 'the upstream "%" is neither a node nor a replica', left(upstream, 63)
+      using errcode = 'invalid_parameter_value',
+            hint = format('Name one of: %s. Without an upstream, a replica streams from the master.',
+                          (select string_agg(s.name, ', ' order by s.seqno)
+                           from (select n.seqno, n.name from pgkeeper.node_info n
+                                 union all select r.seqno, r.name from pgkeeper.replica_info r where r.name <> replica) s));
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.check_replica(what text, replica text) returns text
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  its_conninfo text := (select r.conninfo from pgkeeper.replica_info r where r.name = replica);
+begin
+  if its_conninfo is not null then
+    return its_conninfo;
+  elsif replica is null then
+    raise exception '%: the replica must not be NULL', what
+      using errcode = 'null_value_not_allowed', hint = 'Give its name, as in pgkeeper.replica_info.';
+  end if;
+  raise exception '%: %', what, case
+      when exists (select from pgkeeper.node_info n where n.name = replica) then format('"%s" is a node, not a replica', replica)
+      else format('no replica is registered as "%s"', left(replica, 63)) end
+    using errcode = 'invalid_parameter_value',
+          hint = coalesce('The replicas are: ' || (select string_agg(r.name, ', ' order by r.seqno) from pgkeeper.replica_info r) || '.',
+                          'No replica is registered at all; see pgkeeper.add_replica.');
+end
+$$;
+
+create or replace function pgkeeper.add_replica(name text, conninfo text, upstream text default null) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts  jsonb;
+  logged text := pgkeeper.hide_statement();
+  done   text;
+begin
+  done := pgkeeper.begin_change('add_replica', conninfo);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches the replica, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if not exists (select from pgkeeper.node_info) then
+    raise exception 'register the master first: no node is registered yet'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register this server with SELECT pgkeeper.add_node(...), then the replica.';
+  end if;
+  perform pgkeeper.check_node_name(name);
+  perform pgkeeper.check_conninfo(name, conninfo);
+  perform pgkeeper.check_joining(name, conninfo);
+  perform pgkeeper.check_upstream(name, upstream);
+  facts := pgkeeper.standby_facts(conninfo);
+  perform pgkeeper.check_standby_server(name, facts);
+  perform pgkeeper.refuse_second_name(name, facts);
+  perform pgkeeper.check_database(facts);
+
+  perform from pgkeeper.cluster_state c for update;
+  insert into pgkeeper.replica_info (name, conninfo, upstream) values (add_replica.name, add_replica.conninfo, add_replica.upstream);
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, add_replica.name, 'replica-added', format('%s was registered as replica of %s', add_replica.name, coalesce(upstream, 'the master')),
+           jsonb_build_object('version', c.version, 'upstream', upstream)
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.del_replica(name text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  done text;
+begin
+  done := pgkeeper.begin_change('del_replica', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if name is null then
+    raise exception 'the replica to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name, as in pgkeeper.replica_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if not exists (select from pgkeeper.replica_info r where r.name = del_replica.name) then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  delete from pgkeeper.replica_info r where r.name = del_replica.name;
+  delete from pgkeeper.node_state s where s.name = del_replica.name;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, del_replica.name, 'replica-removed', format('%s is no longer a replica', del_replica.name),
+           jsonb_build_object('version', c.version)
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_upstream(name text, upstream text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+as $$
+declare
+  done text;
+begin
+  done := pgkeeper.begin_change('set_upstream', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_replica('set_upstream', name);
+  if (select r.upstream from pgkeeper.replica_info r where r.name = set_upstream.name) is not distinct from upstream then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  update pgkeeper.replica_info r set upstream = set_upstream.upstream where r.name = set_upstream.name;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, set_upstream.name, 'upstream-set', format('the upstream of %s is %s', set_upstream.name, coalesce(upstream, 'the master')),
+           jsonb_build_object('version', c.version, 'upstream', upstream)
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.make_node(name text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  conninfo text;
+  upstream text;
+  facts    jsonb;
+  done     text;
+begin
+  done := pgkeeper.begin_change('make_node', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if exists (select from pgkeeper.node_info n where n.name = make_node.name) then
+    return false;
+  end if;
+  conninfo := pgkeeper.check_replica('make_node', name);
+  perform pgkeeper.check_joining(name, conninfo);
+  select r.upstream into upstream from pgkeeper.replica_info r where r.name = make_node.name;
+  if upstream <> (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'replica "%" streams from "%", and a node must stream from the master', name, upstream
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Point it to the master first, then try again: SELECT pgkeeper.set_upstream(%L, NULL);', name);
+  end if;
+  facts := pgkeeper.standby_facts(conninfo);
+  if facts ->> 'delay' <> '0' then
+    raise exception 'replica "%" is delayed by %, and a node must replay WAL at once', name, facts ->> 'delay'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'On that server: ALTER SYSTEM SET recovery_min_apply_delay = 0; SELECT pg_reload_conf(); try again when it has caught up.';
+  end if;
+  perform pgkeeper.check_standby_node(name, conninfo, facts);
+  perform pgkeeper.refuse_beside_lost_node();
+  perform pgkeeper.check_database(facts);
+  perform pgkeeper.warn_without_worker(name, conninfo);
+
+  perform from pgkeeper.cluster_state c for update;
+  -- The trigger deletes the replica of this name.
+  insert into pgkeeper.node_info (name, conninfo) values (make_node.name, conninfo);
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, make_node.name, 'made-node', format('replica %s was made a node', make_node.name),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.make_replica(name text, upstream text default null) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  done text;
+begin
+  done := pgkeeper.begin_change('make_replica', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if exists (select from pgkeeper.replica_info r where r.name = make_replica.name) then
+    if (select r.upstream from pgkeeper.replica_info r where r.name = make_replica.name) is not distinct from upstream then
+      return false;
+    end if;
+    raise exception '"%" is a replica already, with another upstream', name
+      using errcode = 'object_not_in_prerequisite_state', hint = format('To change that: SELECT pgkeeper.set_upstream(%L, %L);', name, upstream);
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  if pgkeeper.check_planned_node('make_replica', name) or name = (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'node "%" is the master and cannot become a replica', name
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
+  end if;
+  insert into pgkeeper.replica_info (name, conninfo, upstream)
+    select n.name, n.conninfo, make_replica.upstream from pgkeeper.node_info n where n.name = make_replica.name;
+  delete from pgkeeper.node_info n where n.name = make_replica.name;
+  delete from pgkeeper.node_plan p where p.name = make_replica.name;
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, make_replica.name, 'made-replica', format('node %s was made a replica of %s', make_replica.name, coalesce(upstream, 'the master')),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes), 'upstream', upstream)
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
 create or replace function pgkeeper.cluster_state_forward() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -1668,7 +2037,7 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-  if tg_table_name in ('node_info', 'witness_info') then
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') then
     perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
     -- Check only a changed conninfo: rows stored by an earlier release must stay usable and restorable.
     if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
@@ -1676,10 +2045,31 @@ begin
     end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
+  if tg_table_name = 'replica_info' and tg_op in ('INSERT', 'UPDATE') then
+    -- A restore may load a replica before its upstream. The cluster state has no master then.
+    if (select c.master is not null from pgkeeper.cluster_state c) then
+      perform pgkeeper.check_upstream(new.name, new.upstream);
+    end if;
+  elsif tg_table_name in ('node_info', 'replica_info') and tg_op <> 'UPDATE' then
+    -- This is done here because a worker of 0.2.0 that adopts a witness's cluster state writes only the nodes.
+    -- A node replaces the replica of its name, and the replicas go with the last node.
+    delete from pgkeeper.replica_info r
+      where r.name in (select n.name from pgkeeper.node_info n) and tg_op = 'INSERT' or not exists (select from pgkeeper.node_info);
+    -- A replica whose upstream was removed streams from the master.
+    update pgkeeper.replica_info r set upstream = null
+      where tg_op <> 'INSERT'
+        and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
+  end if;
   update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
   return null;
 end
 $$;
+
+create or replace trigger changed after insert or delete or update on pgkeeper.replica_info
+  for each row execute function pgkeeper.node_info_changed();
+
+create or replace trigger truncated after truncate on pgkeeper.replica_info
+  for each statement execute function pgkeeper.node_info_changed();
 
 create or replace view pgkeeper.status as
   select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
@@ -1895,6 +2285,19 @@ comment on column pgkeeper.witness_info.timeline is
 comment on column pgkeeper.witness_info.address is
   'Address and port as the witness itself reports them; empty for a local socket. If they change, the vote does not count.';
 
+comment on table pgkeeper.replica_info is
+  'The replicas of the cluster. Change it through pgkeeper.add_replica, pgkeeper.del_replica and pgkeeper.set_upstream. The owner may update conninfo directly.';
+
+comment on column pgkeeper.replica_info.seqno is 'Order of registration, from the same sequence as node_info.seqno.';
+
+comment on column pgkeeper.replica_info.name is
+  'Name of the replica; equals application_name in its primary_conninfo; unique among nodes, witnesses and replicas.';
+
+comment on column pgkeeper.replica_info.conninfo is
+  'libpq connection string by which the workers reach the replica. It may contain a password.';
+
+comment on column pgkeeper.replica_info.upstream is 'The node or replica that it streams from. NULL: whichever node is the master.';
+
 comment on table pgkeeper.cluster_state is
   'One row: the master, the voters and the synchronous set. Written by triggers and by the master''s worker.';
 
@@ -2053,7 +2456,7 @@ comment on function pgkeeper.begin_change(text, text) is
   'Prepares a change of the registry. A non-NULL result means that a second session has already made the change.';
 
 comment on function pgkeeper.registry_json() is
-  'node_info and witness_info in the format of cluster_state.voters, with maintenance, priority, pause and the open request.';
+  'node_info and witness_info in the format of cluster_state.voters, with maintenance, priority, pause, the open request and the replicas.';
 
 comment on function pgkeeper.give_way() is
   'For transactions that lock cluster_state: the commit waits for no standby, and an idle transaction is terminated after 10 s.';
@@ -2064,13 +2467,23 @@ comment on function pgkeeper.refresh_flags() is
   'Sets is_sync and is_nextmaster of all nodes from the configured synchronous_standby_names.';
 
 comment on function pgkeeper.refuse_edit_by_hand(text, text, jsonb, jsonb) is
-  'Refuses manual changes of node_info and witness_info, except to conninfo.';
+  'Refuses manual changes of node_info, witness_info and replica_info, except to conninfo and upstream.';
 
 comment on function pgkeeper.server_facts(text) is
   'The facts about a server that add_node and add_witness check.';
 
 comment on function pgkeeper.refuse_beside_lost_node() is
   'Refuses a third voter while the only standby is down or does not vote for the master.';
+
+comment on function pgkeeper.check_joining(text, text) is 'Refuses the registry of another cluster, and a name that another server still votes under.';
+
+comment on function pgkeeper.standby_facts(text) is 'The facts about a standby, once it receives WAL.';
+
+comment on function pgkeeper.check_database(jsonb) is 'Refuses a conninfo that leads to another database.';
+
+comment on function pgkeeper.check_standby_server(text, jsonb) is 'Refuses a server that is not a streaming standby of this cluster.';
+
+comment on function pgkeeper.refuse_second_name(text, jsonb) is 'Refuses a standby that is registered under another name.';
 
 comment on function pgkeeper.check_standby_node(text, text, jsonb) is
   'Refuses a node that is not a streaming standby of this server.';
@@ -2115,12 +2528,33 @@ comment on function pgkeeper.set_maintenance(text, boolean, boolean) is
 comment on function pgkeeper.set_priority(text, integer) is
   'Sets the priority of a node. 0: never promoted. NULL: use pg_keeper.priority of its server.';
 
+comment on function pgkeeper.check_upstream(text, text) is 'Refuses an unknown upstream, a witness and a cycle.';
+
+comment on function pgkeeper.check_replica(text, text) is 'Refuses a name that is not a registered replica. Returns its conninfo.';
+
+comment on function pgkeeper.add_replica(text, text, text) is
+  'Registers a replica: a standby that never votes and is never promoted. It streams from upstream, or from the master if that is NULL.';
+
+comment on function pgkeeper.del_replica(text) is 'Removes a replica: true if removed, false if unknown.';
+
+comment on function pgkeeper.set_upstream(text, text) is
+  'Sets the node or replica that a replica streams from; NULL: the master. Returns false if it was set already.';
+
+comment on function pgkeeper.make_node(text) is 'Turns a replica into a node. Returns false if it is a node already.';
+
+comment on function pgkeeper.make_replica(text, text) is
+  'Turns a standby node into a replica. Returns false if it is a replica already; the master is refused.';
+
 comment on function pgkeeper.cluster_state_forward() is
   'Keeps epoch and version of cluster_state from decreasing, and raises the version.';
 
 comment on function pgkeeper.cluster_state_notify() is 'Notifies every worker of a change of the registry.';
 
 comment on trigger keep on pgkeeper.cluster_state is 'Refuses DELETE and TRUNCATE.';
+
+comment on trigger changed on pgkeeper.replica_info is 'Copies the change into cluster_state.';
+
+comment on trigger truncated on pgkeeper.replica_info is 'Copies the change into cluster_state.';
 
 comment on view pgkeeper.status is
   'The cluster as this server sees it, one row per node and witness. Contacts no other server.';
@@ -2150,7 +2584,31 @@ revoke all on function pgkeeper.repeat_in_own_session(text) from public;
 
 revoke all on function pgkeeper.begin_change(text, text) from public;
 
+revoke all on function pgkeeper.check_joining(text, text) from public;
+
+revoke all on function pgkeeper.standby_facts(text) from public;
+
+revoke all on function pgkeeper.check_database(jsonb) from public;
+
+revoke all on function pgkeeper.check_standby_server(text, jsonb) from public;
+
+revoke all on function pgkeeper.refuse_second_name(text, jsonb) from public;
+
 revoke all on function pgkeeper.warn_without_worker(text, text) from public;
+
+revoke all on function pgkeeper.check_upstream(text, text) from public;
+
+revoke all on function pgkeeper.check_replica(text, text) from public;
+
+revoke all on function pgkeeper.add_replica(text, text, text) from public;
+
+revoke all on function pgkeeper.del_replica(text) from public;
+
+revoke all on function pgkeeper.set_upstream(text, text) from public;
+
+revoke all on function pgkeeper.make_node(text) from public;
+
+revoke all on function pgkeeper.make_replica(text, text) from public;
 
 -- Roles that may use an old object of the kind may use the new one.
 do $do$
@@ -2159,7 +2617,8 @@ declare
 begin
   for given in
     select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
-    from (values ('table', 'pgkeeper.lag_samples', 'pgkeeper.node_state'),
+    from (values ('table', 'pgkeeper.replica_info', 'pgkeeper.node_state'),
+                 ('table', 'pgkeeper.lag_samples', 'pgkeeper.node_state'),
                  ('table', 'pgkeeper.settings', 'pgkeeper.node_state'),
                  ('table', 'pgkeeper.settings_trial', 'pgkeeper.node_state'),
                  ('sequence', 'pgkeeper.lag_samples_id_seq', 'pgkeeper.events_id_seq'),
@@ -2173,7 +2632,19 @@ begin
                  ('function', 'pgkeeper.link_copy_logging(text, timestamptz)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.repeat_in_own_session(text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.begin_change(text, text)', 'pgkeeper.next_version(bigint)'),
-                 ('function', 'pgkeeper.warn_without_worker(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+                 ('function', 'pgkeeper.check_joining(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.standby_facts(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.check_database(jsonb)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.check_standby_server(text, jsonb)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.refuse_second_name(text, jsonb)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.warn_without_worker(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.check_upstream(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.check_replica(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.add_replica(text, text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.del_replica(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.set_upstream(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.make_node(text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.make_replica(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
@@ -2521,6 +2992,30 @@ begin
   perform pg_notify('pgkeeper', format('{"version":%s,"epoch":%s}', state.version, state.epoch));
   return true;
 end
+$$;
+
+create or replace function pgkeeper.registry_json() returns jsonb
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select coalesce(jsonb_agg(v.voter order by v.seqno), '[]')
+  from (select n.seqno, jsonb_build_object('name', n.name, 'kind', 'node', 'conninfo', n.conninfo,
+                                           'database', current_database(), 'seqno', n.seqno)
+                        || jsonb_strip_nulls(jsonb_build_object(
+                             'maintenance', nullif(p.maintenance, false), 'priority', p.priority,
+                             'pause', (select nullif(c.pause, 'off') from pgkeeper.cluster_plan c)))
+                        || coalesce((select jsonb_build_object('request', jsonb_build_object(
+                                              'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch))
+                                     from pgkeeper.requests r
+                                     where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}') as voter
+        from pgkeeper.node_info n
+        left join pgkeeper.node_plan p on p.name = n.name
+        union all
+        select w.seqno, jsonb_build_object('name', w.name, 'kind', 'witness', 'conninfo', w.conninfo,
+                                           'database', w.database, 'seqno', w.seqno,
+                                           'identity', jsonb_build_object('token', w.token, 'systemIdentifier', w.system_identifier,
+                                                                          'timeline', w.timeline, 'address', w.address))
+        from pgkeeper.witness_info w) v
 $$;
 
 create or replace function pgkeeper.give_way() returns void
@@ -3156,6 +3651,34 @@ as $$
                    and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || node, 63) = a.application_name)
 $$;
 
+create or replace function pgkeeper.check_planned_node(what text, node text) returns boolean
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  found_master boolean;
+  known        text;
+begin
+  if node is null or btrim(node) = '' then
+    raise exception '%: the node must not be %', what, case when node is null then 'NULL' else 'empty' end
+      using errcode = case when node is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give its name, as in pgkeeper.node_info.';
+  end if;
+  select n.is_master into found_master from pgkeeper.node_info n where n.name = node;
+  if found then
+    return found_master;
+  end if;
+  if exists (select from pgkeeper.witness_info w where w.name = node) then
+    raise exception '%: "%" is a witness and has no data', what, node
+      using errcode = 'invalid_parameter_value', hint = 'Name a node; SELECT name FROM pgkeeper.node_info shows them.';
+  end if;
+  select string_agg(n.name, ', ' order by n.seqno) into known from pgkeeper.node_info n;
+  raise exception '%: no node is registered as "%"', what, left(node, 63)
+    using errcode = 'invalid_parameter_value',
+          hint = case when known is null then 'No node is registered at all; see pgkeeper.add_node.' else format('The nodes are: %s.', known) end;
+end
+$$;
+
 create or replace function pgkeeper.switchover(target text default null) returns bigint
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -3520,9 +4043,37 @@ drop view pgkeeper.lag_history;
 
 drop view pgkeeper.history;
 
+drop trigger truncated on pgkeeper.replica_info;
+
+drop trigger changed on pgkeeper.replica_info;
+
 drop index pgkeeper.events_history;
 
+drop function pgkeeper.make_replica(text, text);
+
+drop function pgkeeper.make_node(text);
+
+drop function pgkeeper.set_upstream(text, text);
+
+drop function pgkeeper.del_replica(text);
+
+drop function pgkeeper.add_replica(text, text, text);
+
+drop function pgkeeper.check_replica(text, text);
+
+drop function pgkeeper.check_upstream(text, text);
+
 drop function pgkeeper.warn_without_worker(text, text);
+
+drop function pgkeeper.refuse_second_name(text, jsonb);
+
+drop function pgkeeper.check_standby_server(text, jsonb);
+
+drop function pgkeeper.check_database(jsonb);
+
+drop function pgkeeper.standby_facts(text);
+
+drop function pgkeeper.check_joining(text, text);
 
 drop function pgkeeper.begin_change(text, text);
 
@@ -3545,6 +4096,8 @@ drop table pgkeeper.settings_trial;
 drop table pgkeeper.settings;
 
 drop table pgkeeper.lag_samples;
+
+drop table pgkeeper.replica_info;
 
 comment on table pgkeeper.node_info is
   'The nodes of the cluster. Change it through pgkeeper.add_node and pgkeeper.del_node; of a row only conninfo may be updated, by the owner; what it leads to is checked by nobody.';

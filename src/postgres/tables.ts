@@ -3,7 +3,7 @@
  * returns bigints as strings. The names have no schema, so use `withSchema('pgkeeper')`.
  */
 import type { ColumnType, Generated } from 'kysely';
-import type { OpenRequest, Promotion, WitnessIdentity } from '../core/model/types.js';
+import type { OpenRequest, Promotion, Replica, WitnessIdentity } from '../core/model/types.js';
 
 /** bigint: read as text, written as either. */
 type BigintColumn = ColumnType<string, string | number | bigint | undefined, string | number | bigint>;
@@ -40,6 +40,7 @@ export interface VoterElement {
   readonly priority?: number;
   readonly pause?: 'on' | 'ending';
   readonly request?: OpenRequest;
+  readonly replicas?: readonly Replica[];
 }
 
 /** Exactly these six columns, in this order. */
@@ -62,6 +63,14 @@ export interface WitnessInfoTable {
   readonly system_identifier: string;
   readonly timeline: number;
   readonly address: string;
+}
+
+/** Replicas, numbered together with the nodes. The table exists since 0.3.0. */
+export interface ReplicaInfoTable {
+  readonly seqno: Generated<number>;
+  readonly name: string;
+  readonly conninfo: string;
+  readonly upstream: string | null;
 }
 
 /** One row. Triggers increment `version` once per transaction, maintain `nodes` and send a notification. */
@@ -195,6 +204,7 @@ export interface HistoryView {
 export interface Database {
   readonly node_info: NodeInfoTable;
   readonly witness_info: WitnessInfoTable;
+  readonly replica_info: ReplicaInfoTable;
   readonly cluster_state: ClusterStateTable;
   readonly events: EventsTable;
   readonly node_state: NodeStateTable;

@@ -6,6 +6,7 @@
 import { sql, type Transaction } from 'kysely';
 import type { Command } from '../core/model/effects.js';
 import type { Answer } from '../core/model/events.js';
+import { replicasOf } from '../core/model/replicas.js';
 import { compareRegistry, type Registry, type Voter } from '../core/model/types.js';
 import { type RegistryJson, registryOf } from './observation.js';
 import { jsonOf, nextVersion, syncColumns, written } from './registry.js';
@@ -91,8 +92,8 @@ async function promotionColumns(
 }
 
 /**
- * Adopts the nodes, witnesses and voters of `basis` if it is newer than the local cluster state. That happens
- * if it was established on witnesses, and this server's WAL ends before it. A trigger copies the nodes and
+ * Adopts the nodes, witnesses, replicas and voters of `basis` if it is newer than the local cluster state. That
+ * happens if it was established on witnesses, and this server's WAL ends before it. A trigger copies the nodes and
  * witnesses into cluster_state.
  */
 async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Registry): Promise<void> {
@@ -128,10 +129,10 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
       .onConflict((conflict) => conflict.column('name').doUpdateSet(columns))
       .execute();
   }
-  await sql`select setval('pgkeeper.node_info_seqno_seq', greatest(max(v.seqno), (select last_value from pgkeeper.node_info_seqno_seq)))
-    from (select seqno from pgkeeper.node_info union all select seqno from pgkeeper.witness_info) v`.execute(
-    trx,
-  );
+  await takeOverReplicas(trx, basis);
+  const lastSeqno = Math.max(...[...basis.nodes, ...replicasOf(basis)].map(({ seqno }) => seqno));
+  await sql`select setval('pgkeeper.node_info_seqno_seq', greatest(${lastSeqno}::bigint, last_value))
+    from pgkeeper.node_info_seqno_seq`.execute(trx);
   await trx
     .updateTable('cluster_state')
     .set({
@@ -151,6 +152,22 @@ async function takeOverPlan(trx: Transaction<Database>, nodes: readonly Voter[])
     await trx.insertInto('node_plan').values({ name, maintenance, priority }).execute();
   const pause = nodes.find((node) => node.pause !== undefined)?.pause ?? 'off';
   await trx.updateTable('cluster_plan').set({ pause }).where('pause', '<>', pause).execute();
+}
+
+/** One statement inserts all replicas, because the trigger requires each upstream to exist. */
+async function takeOverReplicas(trx: Transaction<Database>, basis: Registry): Promise<void> {
+  const { rows } = await sql<{
+    has: boolean;
+  }>`select to_regclass('pgkeeper.replica_info') is not null as has`.execute(trx);
+  if (rows[0]?.has !== true) return; // the schema of 0.2.0
+  await trx.deleteFrom('replica_info').execute();
+  const replicas = replicasOf(basis).map(({ seqno, name, conninfo, upstream }) => ({
+    seqno,
+    name,
+    conninfo,
+    upstream,
+  }));
+  if (replicas.length > 0) await trx.insertInto('replica_info').values(replicas).execute();
 }
 
 /** Never empty, because "not in ()" is a syntax error. */

@@ -18,8 +18,6 @@ declare
   identity  text;
   promotion uuid := gen_random_uuid();
   logged    text := pgkeeper.hide_statement();
-  deadline  timestamptz := clock_timestamp() + interval '7 s';
-  notified  boolean := false;
   done      text;
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
@@ -38,11 +36,6 @@ begin
   perform pgkeeper.check_conninfo(node_name, conninfo);
   first := not exists (select from pgkeeper.node_info);
   select c.system_identifier into identity from pgkeeper.cluster_state c;
-  if not first and identity is distinct from (select c.system_identifier::text from pg_control_system() c) then
-    raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
-      using errcode = 'object_not_in_prerequisite_state',
-            hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
-  end if;
 
   if first and own <> node_name then
     raise exception 'register the master first: no node is registered yet, and this server is "%" (pg_keeper.node_name), not "%"', own, node_name
@@ -50,35 +43,16 @@ begin
             hint = format('Register this server as "%s" with SELECT pgkeeper.add_node(...), then each standby.', own);
   end if;
 
-  -- Refuse a second server under a voter's name. Its commits and its vote would count as that voter's.
-  if not first and exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
-                           where v ->> 'name' = node_name and v ->> 'conninfo' <> add_node.conninfo) then
-    raise exception 'node "%" was removed, and its old server is still a voter', node_name
-      using errcode = 'object_in_use',
-            hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
-  end if;
-
-  facts := pgkeeper.server_facts(conninfo);
-  -- A standby that has just started or lost its stream reconnects after wal_retrieve_retry_interval (5 s by
-  -- default).
-  while not first and (facts ->> 'in_recovery')::boolean and facts -> 'receiver' = 'null' and clock_timestamp() < deadline loop
-    if not notified then
-      raise notice 'the server receives no WAL yet; waiting up to 7 s for it';
-      notified := true;
-    end if;
-    perform pg_sleep(0.2);
-    facts := pgkeeper.server_facts(conninfo);
-  end loop;
   if first then
+    facts := pgkeeper.server_facts(conninfo);
     perform pgkeeper.check_first_node(facts);
   else
+    perform pgkeeper.check_joining(node_name, conninfo);
+    facts := pgkeeper.standby_facts(conninfo);
     perform pgkeeper.check_standby_node(node_name, conninfo, facts);
     perform pgkeeper.refuse_beside_lost_node();
   end if;
-  if facts ->> 'database' <> current_database() then
-    raise exception 'the conninfo leads to another database than that of the registry, which is "%"', current_database()
-      using errcode = 'invalid_parameter_value', hint = format('Add dbname=%s to the conninfo.', current_database());
-  end if;
+  perform pgkeeper.check_database(facts);
   perform pgkeeper.warn_without_worker(node_name, conninfo);
 
   perform from pgkeeper.cluster_state c for update;

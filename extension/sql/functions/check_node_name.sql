@@ -26,6 +26,12 @@ begin
     raise exception 'witness "%" is registered already', other
       using errcode = 'duplicate_object', hint = 'Names must be unique among nodes and witnesses. Choose another name, or remove the witness with pgkeeper.del_witness.';
   end if;
+  select r.name into other from pgkeeper.replica_info r where lower(r.name collate "C") = lower(node_name collate "C");
+  if found then
+    raise exception 'replica "%" is registered already', other
+      using errcode = 'duplicate_object',
+            hint = format('Choose another name. To turn the replica into a node: SELECT pgkeeper.make_node(%L);', other);
+  end if;
   select n.name into other from pgkeeper.node_info n where lower(n.name collate "C") = lower(node_name collate "C");
   if other = node_name then
     raise exception 'node "%" is registered already', other

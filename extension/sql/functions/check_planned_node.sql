@@ -20,6 +20,9 @@ begin
   if exists (select from pgkeeper.witness_info w where w.name = node) then
     raise exception '%: "%" is a witness and has no data', what, node
       using errcode = 'invalid_parameter_value', hint = 'Name a node; SELECT name FROM pgkeeper.node_info shows them.';
+  elsif exists (select from pgkeeper.replica_info r where r.name = node) then
+    raise exception '%: "%" is a replica, not a node', what, node
+      using errcode = 'invalid_parameter_value', hint = format('A replica is never promoted. To turn it into a node: SELECT pgkeeper.make_node(%L);', node);
   end if;
   select string_agg(n.name, ', ' order by n.seqno) into known from pgkeeper.node_info n;
   raise exception '%: no node is registered as "%"', what, left(node, 63)

@@ -1,5 +1,6 @@
--- Refuses manual changes of node_info and witness_info, except to conninfo. The workers and the functions
--- rely on these tables. A row that bypassed the checks of add_node and del_node, a wrong is_master or a wrong
+-- Refuses manual changes of node_info, witness_info and replica_info, except to conninfo and upstream. The
+-- workers and the functions rely on these tables.
+-- A row that bypassed the checks of add_node and del_node, a wrong is_master or a wrong
 -- witness identity causes damage much later.
 -- This guards against accidents only. A change is allowed:
 -- - if pg_keeper.edit_node_info is on, which the functions and the workers set for themselves;
@@ -24,7 +25,7 @@ begin
   if operation = 'UPDATE' then
     select string_agg(key, ', ') into edited
       from jsonb_each(before) b join jsonb_each(after) a using (key)
-      where key <> 'conninfo' and a.value <> b.value;
+      where key not in ('conninfo', 'upstream') and a.value <> b.value;
     if edited is null then
       return;
     end if;
@@ -38,15 +39,14 @@ begin
       when 'INSERT' then format('%s "%s" cannot be registered by INSERT', kind, named)
       when 'UPDATE' then format('%s of %s "%s" cannot be changed by UPDATE', edited, kind, named)
       when 'DELETE' then format('%s "%s" cannot be removed by DELETE', kind, named)
-      else format('the %s cannot be removed by TRUNCATE', case kind when 'node' then 'nodes' else 'witnesses' end) end
+      else format('the %s cannot be removed by TRUNCATE', case kind when 'witness' then 'witnesses' else kind || 's' end) end
     using errcode = 'object_not_in_prerequisite_state',
           detail = format('The workers rely on pgkeeper.%s_info, so only conninfo may be changed directly. To repair the table '
                           'anyway, run in this session: SET pg_keeper.edit_node_info = on.', kind),
           hint = case
-            when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
-            when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
-            when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
-            when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
+            when operation = 'INSERT' then format('SELECT pgkeeper.add_%s(%L, ''...''); it checks the server first.', kind, named)
+            when kind <> 'node' and operation = 'TRUNCATE' then format('SELECT pgkeeper.del_%s(...);', kind)
+            when kind <> 'node' and operation = 'DELETE' then format('SELECT pgkeeper.del_%s(%L);', kind, named)
             when kind = 'witness' then
               format('Add the server under another name with SELECT pgkeeper.add_witness(...), then remove this entry: SELECT pgkeeper.del_witness(%L).', named)
             when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
@@ -54,11 +54,11 @@ begin
               'To remove the master, switch over first: SELECT pgkeeper.switchover().'
             when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
             when edited ~ '\m(name|seqno)\M' then
-              format('Remove it and register it again: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
+              format('Remove it and register it again: SELECT pgkeeper.del_%1$s(%2$L); SELECT pgkeeper.add_%1$s(...).', kind, named)
             when edited ~ '\mis_master\M' then 'To change the master: SELECT pgkeeper.switchover(...).'
             else format('The workers derive it from synchronous_standby_names and from the priorities: SELECT pgkeeper.set_priority(%L, ...).', named) end;
 end
 $$;
 
 comment on function pgkeeper.refuse_edit_by_hand(text, text, jsonb, jsonb) is
-  'Refuses manual changes of node_info and witness_info, except to conninfo.';
+  'Refuses manual changes of node_info, witness_info and replica_info, except to conninfo and upstream.';

@@ -1,7 +1,8 @@
 -- Returns node_info and witness_info in the format of cluster_state.voters. "database" is where the vote is
 -- taken; add_node ensures that it is the registry's database on every node.
 -- These keys appear only when set: maintenance and priority in their node, pause in every node, and the open
--- request in the master.
+-- request in the master. The replicas are a key of the first node, because workers of 0.2.0 would give an entry
+-- of its own a vote.
 
 create function pgkeeper.registry_json() returns jsonb
 language sql stable
@@ -16,7 +17,12 @@ as $$
                         || coalesce((select jsonb_build_object('request', jsonb_build_object(
                                               'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch))
                                      from pgkeeper.requests r
-                                     where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}') as voter
+                                     where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}')
+                        || coalesce((select jsonb_build_object('replicas', jsonb_agg(jsonb_build_object(
+                                              'name', r.name, 'conninfo', r.conninfo, 'upstream', r.upstream, 'seqno', r.seqno) order by r.seqno))
+                                     from pgkeeper.replica_info r
+                                     where n.seqno = (select min(f.seqno) from pgkeeper.node_info f)
+                                     having count(*) > 0), '{}') as voter
         from pgkeeper.node_info n
         left join pgkeeper.node_plan p on p.name = n.name
         union all
@@ -28,4 +34,4 @@ as $$
 $$;
 
 comment on function pgkeeper.registry_json() is
-  'node_info and witness_info in the format of cluster_state.voters, with maintenance, priority, pause and the open request.';
+  'node_info and witness_info in the format of cluster_state.voters, with maintenance, priority, pause, the open request and the replicas.';

@@ -20,6 +20,7 @@ begin
       'database', pg_catalog.current_database(),
       'started', extract(epoch from pg_catalog.pg_postmaster_start_time())::text,
       'port', pg_catalog.current_setting('port'),
+      'delay', pg_catalog.current_setting('recovery_min_apply_delay', true),
       'version', pg_catalog.current_setting('server_version_num')::integer,
       'timeline', case when not pg_catalog.pg_is_in_recovery()
         then ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::integer end,

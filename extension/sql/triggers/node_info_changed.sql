@@ -7,7 +7,7 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-  if tg_table_name in ('node_info', 'witness_info') then
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') then
     perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
     -- Check only a changed conninfo: rows stored by an earlier release must stay usable and restorable.
     if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
@@ -15,6 +15,21 @@ begin
     end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
+  if tg_table_name = 'replica_info' and tg_op in ('INSERT', 'UPDATE') then
+    -- A restore may load a replica before its upstream. The cluster state has no master then.
+    if (select c.master is not null from pgkeeper.cluster_state c) then
+      perform pgkeeper.check_upstream(new.name, new.upstream);
+    end if;
+  elsif tg_table_name in ('node_info', 'replica_info') and tg_op <> 'UPDATE' then
+    -- This is done here because a worker of 0.2.0 that adopts a witness's cluster state writes only the nodes.
+    -- A node replaces the replica of its name, and the replicas go with the last node.
+    delete from pgkeeper.replica_info r
+      where r.name in (select n.name from pgkeeper.node_info n) and tg_op = 'INSERT' or not exists (select from pgkeeper.node_info);
+    -- A replica whose upstream was removed streams from the master.
+    update pgkeeper.replica_info r set upstream = null
+      where tg_op <> 'INSERT'
+        and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
+  end if;
   update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
   return null;
 end

@@ -57,6 +57,12 @@ const described: Described = {
     timeline: ['integer', 'NOT NULL', 'must be given'],
     address: ['text', 'NOT NULL', 'must be given'],
   },
+  replica_info: {
+    seqno: ['integer', 'NOT NULL', 'may be left out'],
+    name: ['text', 'NOT NULL', 'must be given'],
+    conninfo: ['text', 'NOT NULL', 'must be given'],
+    upstream: ['text', 'NULL', 'may be left out'],
+  },
   cluster_state: {
     only_row: ['boolean', 'NOT NULL', 'may be left out'],
     epoch: ['bigint', 'NOT NULL', 'may be left out'],

@@ -13,6 +13,7 @@ const everyRow = 'SELECT, INSERT, UPDATE, DELETE';
 const tableRights = pairs({
   node_info: everyRow,
   witness_info: everyRow,
+  replica_info: everyRow,
   events: everyRow,
   node_state: everyRow,
   requests: everyRow,
