@@ -63,6 +63,7 @@ const rareFiles = [
   'operator-mistakes',
   'partitions',
   'pgbouncer',
+  'replica-commands',
   'session-defaults',
   'tablespaces',
 ];

@@ -326,6 +326,11 @@ function addUri(program: Command, finish: Finish): void {
       ),
     )
     .addOption(
+      new Option('--replicas', 'like --reads, and list the replicas without a delay first').conflicts(
+        'targetSessionAttrs',
+      ),
+    )
+    .addOption(
       new Option('--target-session-attrs <kind>', 'the kind of server to connect to')
         .choices(['read-write', 'primary', 'prefer-standby', 'standby', 'read-only', 'any'])
         .default('read-write'),

@@ -67,6 +67,9 @@ function addJoin(program: Command, finish: Finish): void {
     )
     .requiredOption('--from <conninfo>', 'any node of the cluster: its address, or a conninfo');
   addNodeOptions(command, 'the one that the master sees')
+    .option('--replica', 'join as a replica, which never votes and is never promoted')
+    .option('--upstream <name>', 'node or replica from which the replica streams (default: the master)')
+    .option('--delay <duration>', 'let the replica replay each commit this much later, such as 1h')
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .action(async (options) => {
       const { runJoin } = await import('./commands/setup/join.js');

@@ -21,6 +21,7 @@ const cases = {
   freeze: { runs: 3, what: 'a silent master: the time beyond T, against a failover by hand' },
   nodes5: { runs: 3, what: 'a crash with 5 nodes, against 3 nodes' },
   nodes9: { runs: 3, what: 'a crash with 9 nodes, against 3 nodes' },
+  replicas: { runs: 3, what: 'a crash with 3 nodes and 8 replicas, against 3 nodes alone' },
   pgbench: { runs: 5, what: 'a crash under pgbench, against the same by hand' },
   slow: { runs: 3, what: 'a crash with round trips of 20 ms, against the same by hand; needs root' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
@@ -125,8 +126,9 @@ await run(['crash', 'switchover', 'freeze'], () =>
     freeze: runsOf('freeze'),
   }),
 );
-await run(['nodes5'], (runs) => measureManyNodes(site, 5, 1.5, runs));
-await run(['nodes9'], (runs) => measureManyNodes(site, 9, 3, runs));
+await run(['nodes5'], (runs) => measureManyNodes(site, { nodes: 5 }, 1.5, runs));
+await run(['nodes9'], (runs) => measureManyNodes(site, { nodes: 9 }, 3, runs));
+await run(['replicas'], (runs) => measureManyNodes(site, { nodes: 3, replicas: 8 }, 2, runs));
 await run(['pgbench'], (runs) => measureUnderPgbench(site, runs));
 await run(
   ['slow'],

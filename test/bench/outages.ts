@@ -2,7 +2,7 @@
 import { ByHand } from './by-hand.js';
 import type { Figure, Results } from './figure.js';
 import { createPgbenchTables, pgbenchClients } from './pgbench.js';
-import { failoverTimeMs, type Site } from './site.js';
+import { failoverTimeMs, type Layout, type Site } from './site.js';
 import { inTurns } from './turns.js';
 import { WithPgkeeper } from './with-pgkeeper.js';
 
@@ -44,12 +44,13 @@ export async function measureThreeNodes(
 
 export async function measureManyNodes(
   site: Site,
-  nodes: number,
+  layout: Layout,
   target: number,
   runs: number,
 ): Promise<Results> {
-  const [name, baseName] = [`crash with ${nodes} nodes`, 'crash with 3 nodes'];
-  const many = new WithPgkeeper(site, await site.managed({ nodes }));
+  const more = layout.replicas === undefined ? '' : ` and ${layout.replicas} replicas`;
+  const [name, baseName] = [`crash with ${layout.nodes} nodes${more}`, 'crash with 3 nodes'];
+  const many = new WithPgkeeper(site, await site.managed(layout));
   const three = new WithPgkeeper(site, await site.managed());
   const [values = [], base = []] = await inTurns([
     { name, runs, measure: () => many.crash() },

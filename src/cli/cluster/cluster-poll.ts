@@ -5,7 +5,14 @@
  */
 import type pg from 'pg';
 import { isForeign, witnessKeyOf } from '../../core/history/foreign-server.js';
-import { compareRegistry, holdNames, type Registry, type Voter } from '../../core/model/types.js';
+import { replicaNamed, replicasOf } from '../../core/model/replicas.js';
+import {
+  compareRegistry,
+  holdNames,
+  type Registry,
+  type Replica,
+  type Voter,
+} from '../../core/model/types.js';
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
 import { classifyFailure, type Failure } from '../../postgres/failure.js';
 import { type Judged, judge } from '../../settings/check.js';
@@ -38,11 +45,18 @@ export interface NodePoll {
   readonly poll: Answered | Silent;
 }
 
+/** `voter` only has the form of a node's entry: a replica has no vote. */
+export interface ReplicaPoll extends NodePoll {
+  readonly upstream: string | null;
+}
+
 export interface ClusterPoll {
   /** The newest cluster state found on any server. */
   readonly registry: Registry;
   /** Registered nodes and witnesses, in order of seqno. */
   readonly nodes: readonly NodePoll[];
+  /** The replicas that were polled, in order of seqno. */
+  readonly replicas?: readonly ReplicaPoll[];
   /** node_info of the node with the newest registry. */
   readonly registered: readonly RegisteredNode[];
   /** The connected server, if it is not a registered node. */
@@ -65,19 +79,18 @@ type AskedNode = Omit<Stranger, 'removedAt'>;
 export const serverPollDeadlineMs = 2000;
 
 /** Polls a server through its registered conninfo. Returns failures instead of throwing. */
-async function pollDirectly(registry: Registry, voter: Voter): Promise<Answered | Silent> {
+async function pollDirectly(
+  registry: Registry,
+  voter: Voter,
+  withRegistry: boolean,
+): Promise<Answered | Silent> {
   let client: pg.Client | null = null;
   try {
     client = await openClient(voter.conninfo, {
       applicationName: 'pgkeeper',
       connectTimeoutMs: serverPollDeadlineMs,
     });
-    return await pollServer(
-      client,
-      voter.kind === 'node',
-      witnessKeyOf(registry, voter),
-      serverPollDeadlineMs,
-    );
+    return await pollServer(client, withRegistry, witnessKeyOf(registry, voter), serverPollDeadlineMs);
   } catch (error) {
     return { kind: 'silent', failure: classifyFailure(error) };
   } finally {
@@ -110,11 +123,12 @@ const pollRounds = 3;
 
 /**
  * Returns null if no node is registered. `onBehalfOf` is the local node, if its server is down and `session`
- * leads to another node.
+ * leads to another node. Without `withReplicas`, a replica is polled only if it is the connected server.
  */
 export async function pollCluster(
   session: Session,
   onBehalfOf: AskedNode | null = null,
+  withReplicas = false,
 ): Promise<ClusterPoll | null> {
   const asked = await pollAsked(session);
   let registry = asked.observation.registry;
@@ -125,6 +139,8 @@ export async function pollCluster(
   let registered = asked.registered;
   let newestOfNodes: Registry = registry;
   const polls = new Map<string, NodePoll>();
+  const pollReplicas = replicaPoller(asked, withReplicas);
+  void pollReplicas(registry);
   for (let round = 0; round < pollRounds; round++) {
     const known: Registry = registry;
     const missing: readonly Voter[] = votersOf(known).filter(
@@ -132,7 +148,11 @@ export async function pollCluster(
     );
     if (missing.length === 0) break;
     const found = await Promise.all(
-      missing.map(async (voter) => ({ voter, poll: await pollOrAsked(known, voter, asked) })),
+      missing.map(async (voter) => {
+        const poll = await pollOrAsked(known, voter, asked, voter.kind === 'node');
+        if (poll.kind === 'answered') void pollReplicas(poll.observation.registry);
+        return { voter, poll };
+      }),
     );
     for (const node of found) {
       polls.set(node.voter.name, node);
@@ -158,6 +178,33 @@ export async function pollCluster(
     stranger: await unregisteredNode(session, newest, onBehalfOf ?? namedBy(asked)),
     asked: nameOf(asked, nodes),
     nodes,
+    replicas: await pollReplicas(newest),
+  };
+}
+
+export function pollWithReplicas(session: Session): Promise<ClusterPoll | null> {
+  return pollCluster(session, null, true);
+}
+
+/**
+ * Polls each replica once, as soon as any registry lists it, so that its timeout runs beside those of the
+ * nodes. A replica's own registry is not read: it may be old, or not replayed yet.
+ */
+function replicaPoller(
+  asked: Answered,
+  pollsAll: boolean,
+): (registry: Registry | null) => Promise<readonly ReplicaPoll[]> {
+  const started = new Map<string, Promise<Answered | Silent>>();
+  const pollOne = async (registry: Registry, { upstream, ...replica }: Replica): Promise<ReplicaPoll> => {
+    const voter: Voter = { ...replica, kind: 'node', database: '' };
+    const key = JSON.stringify([voter.name, voter.conninfo]);
+    const poll = started.get(key) ?? pollOrAsked(registry, voter, asked, false);
+    started.set(key, poll);
+    return { voter, upstream, poll: await poll };
+  };
+  return async (registry) => {
+    const wanted = replicasOf(registry).filter(({ name }) => pollsAll || name === asked.observation.nodeName);
+    return registry === null ? [] : Promise.all(wanted.map((replica) => pollOne(registry, replica)));
   };
 }
 
@@ -181,6 +228,7 @@ async function unregisteredNode(
   asked: AskedNode | null,
 ): Promise<Stranger | null> {
   if (asked === null || registry.nodes.some((node) => node.name === asked.name)) return null;
+  if (replicaNamed(registry, asked.name) !== undefined) return null;
   const master = registry.nodes.find(({ name }) => name === registry.master);
   const removedAt =
     (master === undefined ? null : await removedAtBy(master, asked.name)) ??
@@ -229,8 +277,13 @@ export function strangerText({ stranger }: ClusterPoll): string | null {
 }
 
 /** The connected server counts as reachable even if this host cannot reach its registered address. */
-async function pollOrAsked(registry: Registry, voter: Voter, asked: Answered): Promise<Answered | Silent> {
-  const poll = await pollDirectly(registry, voter);
+async function pollOrAsked(
+  registry: Registry,
+  voter: Voter,
+  asked: Answered,
+  withRegistry: boolean,
+): Promise<Answered | Silent> {
+  const poll = await pollDirectly(registry, voter, withRegistry);
   return poll.kind === 'silent' && asked.observation.nodeName === voter.name ? asked : poll;
 }
 
@@ -265,7 +318,7 @@ function longestSilenceMs(cluster: ClusterPoll): number {
  */
 export function workerStateOf(cluster: ClusterPoll, name: string): string | null {
   const { master } = cluster.registry;
-  const order = [...cluster.nodes].sort(
+  const order = [...cluster.nodes, ...(cluster.replicas ?? [])].sort(
     (a, b) => rankOf(b.voter.name, name, master) - rankOf(a.voter.name, name, master),
   );
   const longestMs = longestSilenceMs(cluster);

@@ -34,6 +34,25 @@ export interface NodeStatus {
   readonly error: string | null;
 }
 
+export interface ReplicaStatus
+  extends Pick<
+    NodeStatus,
+    'name' | 'address' | 'state' | 'reachable' | 'worker' | 'timeline' | 'lsn' | 'pending_restart' | 'error'
+  > {
+  /** `promoted` if the server is not in recovery. */
+  readonly role: 'replica' | 'promoted';
+  /** The registered upstream. Null for the master. */
+  readonly upstream: string | null;
+  /** The server from which it streams now. */
+  readonly streams_from: string | null;
+  /** The master's WAL that it has not replayed. Null unless both answer. */
+  readonly lag_bytes: number | null;
+  /** The master's WAL that it has not received. A delay does not count here. */
+  readonly receive_lag_bytes: number | null;
+  /** recovery_min_apply_delay. Null if the server does not answer. */
+  readonly delay_ms: number | null;
+}
+
 export interface ClusterStatus {
   /** pg_keeper.cluster_name of the master, or else of the first node that has one. */
   readonly cluster_name: string | null;
@@ -50,5 +69,6 @@ export interface ClusterStatus {
   readonly pause: 'on' | 'ending' | null;
   readonly quorum: { readonly voters: number; readonly needed: number; readonly held: number };
   readonly nodes: readonly NodeStatus[];
+  readonly replicas: readonly ReplicaStatus[];
   readonly warnings: readonly string[];
 }

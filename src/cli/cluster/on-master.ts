@@ -88,7 +88,8 @@ export function onMaster<T>(conninfo: string, run: Work<T>, options: OnMasterOpt
  */
 export function refuseUnregistered(cluster: ClusterPoll, asked: Answered, command: string): void {
   const { startedAt } = asked.observation;
-  if (cluster.nodes.some((node) => answered(node)?.observation.startedAt === startedAt)) return;
+  const servers = [...cluster.nodes, ...(cluster.replicas ?? [])];
+  if (servers.some((node) => answered(node)?.observation.startedAt === startedAt)) return;
   const { exitCode, message, hints } = notOnStandby(cluster, command);
   throw new CommandFailure(exitCode, message, [
     "This server is not one of that master's registered nodes. It may be a copy that was restored from a backup.",

@@ -5,6 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
+import { replicasOf } from '../../core/model/replicas.js';
 import { targetOf } from '../../postgres/connect.js';
 import { isSilence } from '../../postgres/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
@@ -26,7 +27,7 @@ import {
 import { isAddressHere } from '../connection/this-host.js';
 import { CommandFailure } from '../terminal/exit-codes.js';
 import { say } from '../terminal/output.js';
-import { type ClusterPoll, pollCluster } from './cluster-poll.js';
+import { type ClusterPoll, pollCluster, pollWithReplicas } from './cluster-poll.js';
 
 export interface PollFrom {
   /** Null when no node is registered. */
@@ -57,7 +58,7 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
     return await pollFromElsewhere(directory, error);
   }
   try {
-    return { cluster: await pollCluster(asked), notes: [] };
+    return { cluster: await pollWithReplicas(asked), notes: [] };
   } finally {
     await asked.client.end().catch(() => undefined);
   }
@@ -103,7 +104,8 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
   for (const node of await answering(others)) {
     const cluster = await pollThrough(node, name === null ? null : { name, hasWorker, isWritable: false });
     if (cluster === null) continue;
-    const isRemoved = name !== null && !cluster.registry.nodes.some((one) => one.name === name);
+    const known = [...cluster.registry.nodes, ...replicasOf(cluster.registry)];
+    const isRemoved = name !== null && !known.some((one) => one.name === name);
     const notes = [failure.message, ...facts, ...(isRemoved ? [removedText] : []), viewText(node)];
     return { cluster, notes };
   }
@@ -136,7 +138,7 @@ function pollThrough(
   { conninfo }: KnownNode,
   own: Parameters<typeof pollCluster>[1],
 ): Promise<ClusterPoll | null> {
-  return withSession(conninfo, (session) => pollCluster(session, own)).catch(() => null);
+  return withSession(conninfo, (session) => pollCluster(session, own, true)).catch(() => null);
 }
 
 /** Describes how the server stopped, and in which role it would start. */

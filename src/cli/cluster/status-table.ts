@@ -1,12 +1,13 @@
 /** The two layouts of `pgkeeper status`: one that fits a terminal, and a fixed one for scripts. Pure. */
+import { formatDuration } from '../../text/duration.js';
 import { type Cell, formatBytes, tableLines, wrapped } from '../terminal/output.js';
-import type { ClusterStatus, NodeStatus } from './cluster-status.js';
+import type { ClusterStatus, NodeStatus, ReplicaStatus } from './cluster-status.js';
 import { ageOf } from './status-warnings.js';
 import { syncText } from './sync-set.js';
 
-type Column = readonly [heading: string, cell: (node: NodeStatus) => Cell];
+type Column<Row = NodeStatus> = readonly [heading: string, cell: (node: Row) => Cell];
 
-function layOut(columns: readonly Column[], nodes: readonly NodeStatus[]): readonly string[] {
+function layOut<Row>(columns: readonly Column<Row>[], nodes: readonly Row[]): readonly string[] {
   return tableLines(
     columns.map(([heading]) => heading),
     nodes.map((node) => columns.map(([, cell]) => cell(node))),
@@ -60,6 +61,7 @@ export function pipeLines(status: ClusterStatus): readonly string[] {
       (status.cluster_name === null ? '' : `   cluster ${status.cluster_name}`),
     '',
     ...layOut(pipeColumns, status.nodes),
+    ...replicaTable(status, null),
     ...status.warnings.map((text) => `! ${text}`),
   ];
 }
@@ -71,7 +73,7 @@ function terminalState(node: NodeStatus): string {
 }
 
 /** The columns to drop, in this order, until the table fits. */
-const optionalHeadings = ['LSN', 'SINCE', 'VOTE FOR', 'TL'];
+const optionalHeadings = ['LSN', 'SINCE', 'VOTE FOR', 'TL', 'UPSTREAM'];
 /** Names and addresses are never shortened to less than this. */
 const shortestText = 8;
 
@@ -96,12 +98,42 @@ function terminalColumns(asked: string | null, mostText: number): readonly Colum
   ];
 }
 
+function replicaState({ role, state, reachable, worker }: ReplicaStatus): string {
+  if (role === 'promoted') return role;
+  return reachable && !worker ? 'replica (no worker)' : state;
+}
+
+function replicaColumns(asked: string | null, mostText: number): readonly Column<ReplicaStatus>[] {
+  return [
+    ['REPLICA', ({ name }) => `${shortened(name, mostText)}${name === asked ? '*' : ''}`],
+    ['ADDRESS', ({ address }) => address && shortened(address, mostText)],
+    ['STATE', replicaState],
+    ['UPSTREAM', ({ upstream }) => (upstream === null ? '(master)' : shortened(upstream, mostText))],
+    ['FROM', ({ streams_from: sender }) => sender && shortened(sender, mostText)],
+    ['TL', (replica) => replica.timeline],
+    ['LSN', (replica) => replica.lsn],
+    ['LAG', (replica) => formatBytes(replica.lag_bytes)],
+    ['DELAY', ({ delay_ms: ms }) => (ms ? formatDuration(ms) : null)],
+  ];
+}
+
+/** Replicas have a table of their own, so that no script takes them for nodes. */
+function replicaTable({ replicas, asked }: ClusterStatus, width: number | null): readonly string[] {
+  if (replicas.length === 0) return [];
+  if (width === null) return ['', ...layOut(replicaColumns(null, Number.POSITIVE_INFINITY), replicas)];
+  return ['', ...fittedTable((most) => replicaColumns(asked, most), replicas, width)];
+}
+
 /** Drops optional columns first, then shortens names and addresses. */
-function fittedTable({ nodes, asked }: ClusterStatus, width: number): readonly string[] {
+function fittedTable<Row>(
+  columnsOf: (mostText: number) => readonly Column<Row>[],
+  nodes: readonly Row[],
+  width: number,
+): readonly string[] {
   let dropped = 0;
   for (let mostText = width; ; ) {
     const hidden = optionalHeadings.slice(0, dropped);
-    const columns = terminalColumns(asked, mostText).filter(([heading]) => !hidden.includes(heading));
+    const columns = columnsOf(mostText).filter(([heading]) => !hidden.includes(heading));
     const lines = layOut(columns, nodes);
     if (lines.every((line) => line.length <= width)) return lines;
     if (dropped < optionalHeadings.length) dropped++;
@@ -112,13 +144,14 @@ function fittedTable({ nodes, asked }: ClusterStatus, width: number): readonly s
 
 export function terminalLines(status: ClusterStatus, width: number): readonly string[] {
   const wrap = (text: string): string => wrapped(text, '  ', width);
-  const isAskedListed = status.nodes.some(({ name }) => name === status.asked);
+  const isAskedListed = [...status.nodes, ...status.replicas].some(({ name }) => name === status.asked);
   return [
     ...(status.cluster_name === null ? [] : [wrap(`cluster ${status.cluster_name}`)]),
     wrap(headline(status, 'no master')),
     wrap(`next master: ${status.would_promote ?? 'none (pgkeeper explain shows why)'}`),
     '',
-    ...fittedTable(status, width),
+    ...fittedTable((most) => terminalColumns(status.asked, most), status.nodes, width),
+    ...replicaTable(status, width),
     ...(isAskedListed ? ['* the node that was asked'] : []),
     ...status.warnings.map((text) => wrap(`! ${text}`)),
   ];

@@ -9,6 +9,7 @@ import type { Forecast } from './forecast.js';
 import { neverPromoted } from './never-promoted.js';
 import { obstacleText } from './obstacles.js';
 import { twoNodesText } from './quorum.js';
+import { replicaTroubles } from './replica-status.js';
 import { tooFewSync } from './sync-set.js';
 
 export function warningsOf(
@@ -74,6 +75,8 @@ export function warningsOf(
   else if (syncOf(registry) === 'degraded')
     warnings.push('synchronous replication is degraded: no synchronous standby is connected');
   else if (tooFew !== null) warnings.push(`${tooFew.text}; ${tooFew.mend}`);
+  for (const { node, text, mend } of replicaTroubles(cluster))
+    warnings.push(`replica ${node} ${text}; ${mend}`);
   return warnings;
 }
 

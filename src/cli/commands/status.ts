@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { streamsFrom } from '../../core/detection/suspicion.js';
-import { keywordOf, maskConninfo } from '../../core/formats/conninfo.js';
+import { maskConninfo } from '../../core/formats/conninfo.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { neededOf } from '../../core/lease/lease.js';
 import { pauseOf } from '../../core/model/plan.js';
@@ -23,8 +23,10 @@ import type { ClusterStatus, NodeStatus } from '../cluster/cluster-status.js';
 import { diskTroubleOf } from '../cluster/disk-findings.js';
 import { forecastOf } from '../cluster/forecast.js';
 import { quorumOf } from '../cluster/quorum.js';
+import { replicaStatuses } from '../cluster/replica-status.js';
 import { pollFromAnywhere, pollWithFallback, sayNotes } from '../cluster/server-down.js';
 import type { Answered } from '../cluster/server-poll.js';
+import { shownAddress } from '../cluster/shown-address.js';
 import { pipeLines, terminalLines } from '../cluster/status-table.js';
 import { warningsOf } from '../cluster/status-warnings.js';
 import { syncSetOf } from '../cluster/sync-set.js';
@@ -58,6 +60,7 @@ export function statusOf(cluster: ClusterPoll): ClusterStatus {
     pause: pauseOf(registry),
     quorum: { voters: registry.voters.length, needed: neededOf(registry, quorum), held },
     nodes,
+    replicas: replicaStatuses(cluster),
     warnings: warningsOf(cluster, nodes, forecast),
   };
 }
@@ -72,7 +75,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
   const isMaster = observation === null ? cluster.registry.master === voter.name : !observation.inRecovery;
   return {
     name: voter.name,
-    address: addressOf(voter.conninfo),
+    address: shownAddress(voter.conninfo),
     role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
     state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
     reachable: poll !== null,
@@ -91,13 +94,6 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     pending_restart: isWitness || poll === null ? null : (poll.pendingRestart ?? []),
     error: node.poll.kind === 'silent' ? failureText(node.poll.failure) : null,
   };
-}
-
-function addressOf(conninfo: string): string | null {
-  const host = keywordOf(conninfo, 'host') || keywordOf(conninfo, 'hostaddr');
-  const port = keywordOf(conninfo, 'port');
-  if (!host || !port) return host || null;
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /**
@@ -168,6 +164,7 @@ const emptyStatus: ClusterStatus = {
   pause: null,
   quorum: { voters: 0, needed: 0, held: 0 },
   nodes: [],
+  replicas: [],
   warnings: [],
 };
 

@@ -4,6 +4,7 @@ import { targetOf } from '../../postgres/connect.js';
 import { passwordIn, resolveKeywords, withoutService } from '../../postgres/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../../postgres/node-address.js';
 import { parseDuration } from '../../text/duration.js';
+import { answered, pollWithReplicas } from '../cluster/cluster-poll.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { type Session, withSession } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
@@ -24,6 +25,7 @@ export interface UriOptions extends ConnectionOptions {
   readonly clientUser?: string;
   readonly clientDbname?: string;
   readonly reads?: boolean;
+  readonly replicas?: boolean;
   readonly targetSessionAttrs: SessionAttrs;
   readonly connectTimeout?: string;
   readonly jdbc?: boolean;
@@ -89,12 +91,16 @@ async function partsFor(
       : [[name, value] as const];
   });
   return {
-    places: await placesOf(session),
+    places: [
+      ...(options.replicas === true ? await replicaPlaces(session) : []),
+      ...(await placesOf(session)),
+    ],
     user,
     password: options.withPassword === true ? passwordOf(session) : null,
     database: options.clientDbname ?? target.database,
     security,
-    attrs: options.reads === true ? 'prefer-standby' : options.targetSessionAttrs,
+    attrs:
+      options.reads === true || options.replicas === true ? 'prefer-standby' : options.targetSessionAttrs,
     timeoutSeconds,
   };
 }
@@ -121,13 +127,27 @@ async function placesOf({ client }: Session): Promise<readonly Place[]> {
     throw new CommandFailure(exitCodes.failed, 'no node is registered', [
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
-  return rows.map(({ conninfo }) => {
-    const keywords = keywordsOf(wholeConninfo(conninfo));
-    return {
-      host: keywords.get('host') || keywords.get('hostaddr') || 'localhost',
-      port: keywords.get('port') || defaultPort,
-    };
+  return rows.map(({ conninfo }) => placeOf(conninfo));
+}
+
+/** Only a replica that answers can show that it has no delay. */
+async function replicaPlaces(session: Session): Promise<readonly Place[]> {
+  const { replicas = [] } = (await pollWithReplicas(session)) ?? {};
+  return replicas.flatMap((replica) => {
+    const own = answered(replica)?.observation;
+    if (own?.inRecovery === true && own.isDelayed !== true) return [placeOf(replica.voter.conninfo)];
+    const why = own === undefined ? 'does not answer' : own.inRecovery ? 'is delayed' : 'was promoted';
+    say(`leaving out the replica ${replica.voter.name}, which ${why}`);
+    return [];
   });
+}
+
+function placeOf(conninfo: string): Place {
+  const keywords = keywordsOf(wholeConninfo(conninfo));
+  return {
+    host: keywords.get('host') || keywords.get('hostaddr') || 'localhost',
+    port: keywords.get('port') || defaultPort,
+  };
 }
 
 function keywordsOf(conninfo: string): ReadonlyMap<string, string> {

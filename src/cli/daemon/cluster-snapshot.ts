@@ -3,7 +3,7 @@
  * while nobody asks.
  */
 import { sharedRead } from '../../http/shared-read.js';
-import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
+import { type ClusterPoll, pollWithReplicas } from '../cluster/cluster-poll.js';
 import { type NodeAddress, readFromAny } from './any-node.js';
 
 export type Snapshot =
@@ -39,7 +39,7 @@ export class ClusterSnapshot {
 }
 
 async function poll(nodes: readonly NodeAddress[]): Promise<Snapshot> {
-  const read = await readFromAny(nodes, (session) => pollCluster(session));
+  const read = await readFromAny(nodes, pollWithReplicas);
   if (read.kind === 'failed') return { kind: 'none', reason: read.reason };
   if (read.value === null)
     return { kind: 'none', reason: 'no node is registered; on the master, run pgkeeper add-node' };

@@ -63,7 +63,10 @@ type Place =
   | { readonly kind: 'stranger'; readonly master: string | null };
 
 async function placeOf(client: pg.Client, name: string): Promise<Place> {
-  const sql = 'select conninfo from pgkeeper.node_info where name = $1';
+  // The replicas are read from cluster_state, because older SQL objects have no replica_info.
+  const sql = `select conninfo from pgkeeper.node_info where name = $1
+    union all select r ->> 'conninfo' from pgkeeper.cluster_state c, jsonb_path_query(c.nodes, '$[*].replicas[*]') r
+      where r ->> 'name' = $1`;
   const { rows } = await queryWithDeadline(client, sql, [name], boundMs);
   const row = rows[0] as { readonly conninfo: string } | undefined;
   if (row !== undefined)

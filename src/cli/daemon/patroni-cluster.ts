@@ -3,7 +3,7 @@ import { addressOf } from '../../core/detection/suspicion.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { defaultPort } from '../../postgres/node-address.js';
 import { answered, type ClusterPoll, type NodePoll } from '../cluster/cluster-poll.js';
-import type { ClusterStatus } from '../cluster/cluster-status.js';
+import type { ClusterStatus, ReplicaStatus } from '../cluster/cluster-status.js';
 import type { Answered } from '../cluster/server-poll.js';
 import { statusOf } from '../commands/status.js';
 import { listenerUrlOf } from './listener-url.js';
@@ -13,7 +13,7 @@ const unknown = 'unknown';
 /** Witnesses are left out: Patroni's tools expect every member to have the data. */
 export function patroniCluster(cluster: ClusterPoll, scope: string): object {
   const status = statusOf(cluster);
-  const members = cluster.nodes
+  const members = [...cluster.nodes, ...(cluster.replicas ?? [])]
     .filter(({ voter }) => voter.kind === 'node')
     .sort((a, b) => (a.voter.name < b.voter.name ? -1 : 1))
     .map((node) => memberOf(node, status));
@@ -25,6 +25,7 @@ function memberOf(node: NodePoll, status: ClusterStatus): object {
   const poll = answered(node);
   const { host, port } = addressOf(conninfo) ?? { host: '', port: Number(defaultPort) };
   const shown = status.nodes.find((one) => one.name === name);
+  const replica = status.replicas.find((one) => one.name === name);
   const hasLease = status.master === name && status.quorum.held >= status.quorum.needed;
   const isLeader = hasLease && poll?.observation.inRecovery === false;
   const standbyRole = { sync: 'sync_standby', quorum: 'quorum_standby' }[shown?.sync_state ?? ''];
@@ -38,7 +39,18 @@ function memberOf(node: NodePoll, status: ClusterStatus): object {
     port,
     ...(apiUrl === null ? {} : { api_url: apiUrl }),
     ...(poll === null ? {} : { timeline: poll.observation.timeline }),
-    ...(isLeader ? {} : positionsOf(poll, status, shown?.lag_bytes ?? null)),
+    ...(isLeader ? {} : positionsOf(poll, status, (shown ?? replica)?.lag_bytes ?? null)),
+    ...(replica === undefined ? {} : { tags: tagsOf(replica) }),
+  };
+}
+
+/** Patroni's tags that describe a replica. */
+function tagsOf({ upstream, delay_ms: delayMs }: ReplicaStatus): object {
+  return {
+    nofailover: true,
+    nosync: true,
+    ...(delayMs ? { noloadbalance: true } : {}),
+    ...(upstream === null ? {} : { replicatefrom: upstream }),
   };
 }
 

@@ -30,10 +30,10 @@ export interface Cluster {
   readonly warnings: readonly Warning[];
 }
 
-/** A node or a witness. */
+/** A node, a witness or a replica. */
 export interface Member {
   readonly name: string;
-  readonly role: 'master' | 'standby' | 'witness';
+  readonly role: 'master' | 'standby' | 'witness' | 'replica';
   readonly level: Level;
   readonly state: string;
   readonly isReachable: boolean;

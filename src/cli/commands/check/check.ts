@@ -2,7 +2,7 @@
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { classifyFailure } from '../../../postgres/failure.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
-import { type ClusterPoll, pollCluster } from '../../cluster/cluster-poll.js';
+import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
 import { diskFindings } from '../../cluster/disk-findings.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
@@ -22,6 +22,7 @@ import { forecastFindings } from './forecast.js';
 import { guardFindings } from './guard.js';
 import { postmasterHere } from './own-host.js';
 import { poolFindings } from './pools.js';
+import { replicaFindings } from './replicas.js';
 import { type Report, reportLines, settingRows } from './report.js';
 import { roleFindings } from './role.js';
 import { findingsOfServer } from './server.js';
@@ -53,18 +54,25 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   });
   const hasObjects = own.schema.kind === 'extension' || own.schema.kind === 'migration';
   if (!hasObjects) await refuseOtherDatabase(session);
-  const cluster = hasObjects ? await pollCluster(session) : null;
+  const cluster = hasObjects ? await pollWithReplicas(session) : null;
   const postmaster =
     settings.dataDirectory === null ? null : await postmasterHere(session, settings.dataDirectory);
   const peers = cluster === null ? { facts: [own], reach: [], failed: [] } : await askPeers(cluster);
   const servers = peers.facts;
   const registered = new Map((cluster?.registry.nodes ?? []).map((node) => [node.name, node.conninfo]));
   const master = servers.find((facts) => !facts.inRecovery);
+  const replicas = (cluster?.replicas ?? []).map(({ voter }) => voter.name);
+  const context = (facts: ServerFacts): ServerContext => ({
+    ...contextOf(facts, session, registered, master),
+    replicas: replicas.length,
+  });
   const found = [
     ...settingFindings(settings, ownName),
-    ...servers.flatMap((facts) => findingsOfServer(facts, contextOf(facts, session, registered, master))),
-    ...ownFindings(own, servers, contextOf(own, session, registered, master)),
-    ...unknownNameFindings(settings, registered),
+    ...servers.flatMap((facts) => findingsOfServer(facts, context(facts))),
+    ...(replicas.includes(ownName)
+      ? []
+      : [...ownFindings(own, servers, context(own)), ...unknownNameFindings(settings, registered)]),
+    ...(cluster === null ? [] : await replicaFindings(cluster, master)),
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
     ...(cluster === null ? [] : diskFindings(cluster)),

@@ -30,6 +30,8 @@ export interface ServerContext {
   readonly programVersion: string;
   /** Nodes registered besides this one. */
   readonly others: readonly string[];
+  /** The number of replicas. Each of them may stream from this server. */
+  readonly replicas?: number;
   readonly registered: boolean;
   /** The conninfo that workers use to reach it holds a password. */
   readonly hasPassword: boolean;

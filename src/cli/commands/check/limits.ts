@@ -16,6 +16,16 @@ export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[]
     : [about('ok', null, 'limits', 'max_connections and the other standby limits match the master')];
 }
 
+/** A replica may have higher limits than the master, because no server has to follow it as master. */
+export function replicaLimitFindings(master: ServerFacts, replica: ServerFacts): readonly Finding[] {
+  return standbyLimits.flatMap((name) => {
+    const [ours, theirs] = [valuesOf(master, name), valuesOf(replica, name)];
+    const isEnough = Math.min(theirs.now, theirs.next) >= Math.max(ours.now, ours.next);
+    const found = isEnough ? null : limitFinding(name, master, replica);
+    return found === null ? [] : [{ ...found, level: 'warning' }];
+  });
+}
+
 /**
  * Explains paused replay on a standby that has a lower limit than the master; null if it has none. PostgreSQL
  * pauses replay in that case, and shuts down if it is resumed.

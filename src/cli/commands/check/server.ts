@@ -126,7 +126,7 @@ const spareSenders = 2;
 
 function senderFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   const senders = Number(settingOf(facts, 'max_wal_senders'));
-  const needed = Math.max(1, context.others.length);
+  const needed = Math.max(1, context.others.length + (context.replicas ?? 0));
   const wanted = needed + spareSenders;
   if (senders >= wanted)
     return [finding('ok', facts, 'max_wal_senders', `max_wal_senders is ${senders}, which is enough`)];

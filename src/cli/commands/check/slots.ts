@@ -3,6 +3,7 @@
  * enough, and which are lost. Pure.
  */
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
+import { replicasOf } from '../../../core/model/replicas.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { counted } from '../../terminal/output.js';
@@ -10,15 +11,16 @@ import { type ServerFacts, settingOf } from './facts.js';
 
 export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
+  const names = [...nodes.map(({ voter }) => voter), ...replicasOf(cluster.registry)].map(({ name }) => name);
   return nodes.flatMap((node) => {
     const poll = answered(node);
     const server = facts.find((one) => one.name === node.voter.name);
-    if (poll === null || server === undefined || nodes.length < 2) return [];
+    if (poll === null || server === undefined || names.length < 2) return [];
     const stranded = strandedFindings(server);
     // Invalid settings are reported elsewhere.
     if (settingsOfNode(poll, server.name).settings?.manageSlots === false)
       return [...stranded, ...slotlessFindings(cluster, server)];
-    const others = nodes.map(({ voter }) => voter.name).filter((name) => name !== server.name);
+    const others = names.filter((name) => name !== server.name);
     const found = [
       ...stranded,
       ...boundFindings(server),
@@ -92,7 +94,7 @@ function roomFindings(server: ServerFacts, others: readonly string[]): readonly 
       'warning',
       server.name,
       'max_replication_slots',
-      `max_replication_slots is ${most}: too few for ${counted(others.length, 'other node')} and a fresh copy${besides}`,
+      `max_replication_slots is ${most}: too few for ${counted(others.length, 'other server')} and a fresh copy${besides}`,
       `ALTER SYSTEM SET max_replication_slots = ${Math.max(10, wanted)}; then restart the server`,
     ),
   ];

@@ -68,9 +68,12 @@ function pausedReplayFinding(facts: ServerFacts, master: ServerFacts | undefined
 
 /** A worker's sessions on the master: the permanent one, LISTEN, upkeep, and short ones for probes. */
 const sessionsPerWorker = 4;
+/** Those of a replica's worker: the permanent one, and upkeep. */
+const sessionsPerReplica = 2;
 
 export function connectionFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
-  const wanted = sessionsPerWorker * (context.others.length + 1);
+  const wanted =
+    sessionsPerWorker * (context.others.length + 1) + sessionsPerReplica * (context.replicas ?? 0);
   if (facts.freeConnections >= wanted) return [];
   return [
     finding(

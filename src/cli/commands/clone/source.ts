@@ -184,7 +184,7 @@ function refuseRights(facts: Facts, found: Refusals): boolean {
 }
 
 /** Reads the system identifier over a replication connection, which pg_hba.conf treats separately. */
-async function identify(conninfo: string, user: string): Promise<string> {
+export async function identify(conninfo: string, user: string): Promise<string> {
   try {
     return await withClient(
       conninfo,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
+import { replicasOf } from '../../../core/model/replicas.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import { openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { classifyFailure } from '../../../postgres/failure.js';
@@ -68,10 +69,12 @@ export async function comesUpFenced(conninfo: string, dataDirectory: string): Pr
 
 export interface OwnServer extends Patience {
   readonly conninfo: string;
+  /** Called whenever something holds up the replay. */
+  readonly onHeldUp?: () => Promise<void>;
 }
 
 /** Polls the local server until it has replayed all its WAL, which may take hours. */
-export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Past> {
+export async function ownPast({ conninfo, onHeldUp, ...patience }: OwnServer): Promise<Past> {
   let last = 'no answer';
   const past = await whileItGetsOn(patience, pollMs, async () => {
     try {
@@ -83,6 +86,7 @@ export async function ownPast({ conninfo, ...patience }: OwnServer): Promise<Pas
         const seen = await poll(client);
         if (!seen.observation.inRecovery || isSettled(seen.observation)) return seen;
         last = 'it has not replayed all of its WAL';
+        if (seen.observation.replayHeldUp) await onHeldUp?.();
       } finally {
         client.end().catch(() => undefined);
       }
@@ -107,7 +111,8 @@ export function isInPlace(ours: Observation, theirs: Observation): boolean {
     !theirs.inRecovery &&
     ours.systemIdentifier === theirs.systemIdentifier &&
     ours.timeline === theirs.timeline &&
-    !isOtherHistory(ours, theirs)
+    // The cluster state of a delayed replica is older than the timeline that it receives.
+    (ours.isDelayed === true || !isOtherHistory(ours, theirs))
   );
 }
 
@@ -136,6 +141,7 @@ export async function streamsUnder(source: string, name: string, boundMs: number
  * registered.
  */
 export function nextStep(name: string, registry: Registry | null): string {
-  if (registry === null || registry.nodes.some((node) => node.name === name)) return 'start its worker now';
+  if (registry === null || [...registry.nodes, ...replicasOf(registry)].some((one) => one.name === name))
+    return 'start its worker now';
   return `${name} is no longer a node of this cluster. To add it: pgkeeper add-node ${name} CONNINFO. Then start its worker`;
 }

@@ -9,6 +9,7 @@ import { ballotOf, ballotText } from '../../../core/history/ballot.js';
 import { isOtherHistory } from '../../../core/history/ranking.js';
 import type { LostWal } from '../../../core/model/events.js';
 import { type Note, sentence } from '../../../core/model/reasons.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
 import { tellingOf } from '../../../core/own-server/rejoin.js';
 import { targetOf } from '../../../postgres/connect.js';
@@ -34,6 +35,7 @@ import { printJson, say } from '../../terminal/output.js';
 import { replayOf } from '../clone/streaming.js';
 import { refused } from '../clone/target.js';
 import { timeoutOf } from '../nodes.js';
+import { delayAt, suspendDelay } from './delay.js';
 import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
 
 export interface RejoinOptions {
@@ -49,10 +51,8 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   const dataDirectory = settings.dataDirectory ?? '';
   const already = options.copy === true ? null : await streamingFrom(settings, dataDirectory, options);
   if (already !== null) return nothingToDo(settings.nodeName, already, options);
-  if (!(await claimDataDirectory(dataDirectory)))
-    throw refused(`a worker runs for ${dataDirectory}; it brings this server back by itself`, [
-      'Its log says what it is doing. To do it by hand, stop the worker first (systemctl stop pgkeeper).',
-    ]);
+  const delay = delayAt(dataDirectory);
+  if (!(await claimDataDirectory(dataDirectory))) throw workerRunsFor(dataDirectory, delay);
   await refuseWritable(settings, dataDirectory);
   const source = await sourceOf(settings, dataDirectory, options);
   const theirs = await pollSource(source);
@@ -90,12 +90,27 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
       streams,
       tookMs,
     });
+  if (!streams && delay !== null) {
+    say(`it streams when it has replayed its WAL, within ${delay}; start its worker now`);
+    return exitCodes.done;
+  }
   if (!streams)
     throw new CommandFailure(exitCodes.timeout, `it runs, but does not stream from ${host}:${port} yet`, [
       'Its server log says why. If a WAL segment has been removed: the same command with --copy.',
     ]);
   say(`it streams from ${host}:${port}; ${nextStep(settings.nodeName, theirs.observation.registry)}`);
   return exitCodes.done;
+}
+
+function workerRunsFor(dataDirectory: string, delay: string | null): CommandFailure {
+  return delay === null
+    ? refused(`a worker runs for ${dataDirectory}; it brings this server back by itself`, [
+        'Its log says what it is doing. To do it by hand, stop the worker first (systemctl stop pgkeeper).',
+      ])
+    : refused(`a worker runs for ${dataDirectory}`, [
+        `A rejoin brings this delayed server up to date, so first save what you need from its past (${delay}).`,
+        'Then stop the worker (systemctl stop pgkeeper), run this again, and start the worker.',
+      ]);
 }
 
 /**
@@ -113,6 +128,8 @@ async function streamingFrom(
     const source = await sourceOf(settings, dataDirectory, options);
     const [ours, theirs] = await Promise.all([pollSource(settings.ownConninfo), pollSource(source)]);
     if (!isInPlace(ours.observation, theirs.observation)) return null;
+    // A replica may get the master's WAL through another server.
+    if (replicaNamed(theirs.observation.registry, settings.nodeName) !== undefined) return source;
     return (await streamsUnder(source, settings.nodeName, 0)) ? source : null;
   } catch {
     return null;
@@ -266,18 +283,22 @@ async function isOnOtherHistory(
   source: string,
   timeoutMs: number,
 ): Promise<boolean> {
+  const dataDirectory = settings.dataDirectory ?? '';
+  const isDelayed = delayAt(dataDirectory) !== null;
+  // The restart also ends a pause of the replay, which an operator sets to save data.
+  if (isDelayed) await control.stop('fast', startBoundMs);
   const condition = await control.inspect();
   if (condition.kind === 'stopped') {
     if (!condition.clean) say('it was not shut down cleanly: it replays its WAL first');
     control.markFenced(null);
     await control.start(startBoundMs);
   }
-  const dataDirectory = settings.dataDirectory ?? '';
   const { observation: ours } = await ownPast({
     // The server's address is certain only after it has started.
     conninfo: conninfoOfServer(readDataDirectory(dataDirectory), settings.ownConninfo),
     progress: () => replayOf(dataDirectory),
     timeoutMs,
+    ...(isDelayed ? { onHeldUp: () => suspendDelay(dataDirectory) } : {}),
   });
   // Poll the source last, so that a standby that streams from it never appears to be ahead.
   const { observation: theirs } = await pollSource(source);

@@ -1,6 +1,8 @@
 /** Plans a restart: chooses the nodes, orders them, and refuses if any step could not be carried out. */
+
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
-import { answered, type ClusterPoll, pollCluster, syncOf } from '../../cluster/cluster-poll.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
+import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../cluster/cluster-poll.js';
 import { loginOnMaster } from '../../cluster/master-login.js';
 import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
@@ -18,6 +20,7 @@ import {
   observationOf,
   standbyProblem,
 } from './readiness.js';
+import { refuseLowReplicas } from './replicas.js';
 
 export interface Selection {
   /** Null selects all nodes. */
@@ -40,7 +43,7 @@ const refused = (message: string, ...hints: readonly string[]) =>
 
 /** `session` leads to the master, if there is one. */
 export async function planRestart(session: Session, selection: Selection): Promise<Plan> {
-  const cluster = await pollCluster(session);
+  const cluster = await pollWithReplicas(session);
   const master = cluster?.registry.master ?? null;
   if (cluster === null || master === null)
     throw refused('no node is registered', 'On the master: pgkeeper add-node NAME CONNINFO');
@@ -60,6 +63,7 @@ export async function planRestart(session: Session, selection: Selection): Promi
   const selected = wanted.filter((name) => !skipped.some(({ node }) => node === name));
   refuseUnfitNodes(cluster, selected, configurations);
   const steps = orderOf(cluster, selected, configurations);
+  if (selected.includes(master)) await refuseLowReplicas(cluster, configurations.get(master)?.next ?? {});
   await refuseUnfitSteps(cluster, steps, nodes);
   return { master, steps, skipped, warnings: warningsOf(cluster, steps), configurations, nodes };
 }
@@ -73,6 +77,10 @@ function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly s
       `${node} is a witness, and has no worker that could restart it`,
       ['Restart it on its host, while all nodes are up.'],
     );
+  if (replicaNamed(registry, node) !== undefined)
+    throw new CommandFailure(exitCodes.usage, `${node} is a replica, and this command restarts only nodes`, [
+      'Restart its server on its host, at any time. The cluster does not depend on it.',
+    ]);
   if (!names.includes(node)) throw unknownNode(registry, node);
   if (isInMaintenance(registry, node))
     throw refused(

@@ -1,4 +1,5 @@
 /** `pgkeeper set`: changes settings on every node, or lists what it has set. */
+import { replicasOf } from '../../../core/model/replicas.js';
 import { beginSetting, type Changes, readStoredSettings } from '../../../postgres/cluster-settings.js';
 import { unavailableBy } from '../../../postgres/optional-objects.js';
 import { parseDuration } from '../../../text/duration.js';
@@ -81,7 +82,12 @@ async function change(
     throw new CommandFailure(exitCodes.refused, 'another pgkeeper set is running', [
       'Try again when it has ended.',
     ]);
-  const warnings = await makeChange({ master, answers, changes, timeoutMs });
+  const warnings = [...(await makeChange({ master, answers, changes, timeoutMs }))];
+  const replicas = replicasOf(cluster.registry).map(({ name }) => name);
+  if (replicas.length > 0)
+    warnings.push(
+      `the replicas (${replicas.join(', ')}) apply this when they replay it, a delayed one after its delay; pgkeeper status shows which then need a restart`,
+    );
   const rows = (await readStoredSettings(master.client)).rows.filter(({ name }) =>
     Object.hasOwn(changes, name),
   );

@@ -35,6 +35,7 @@ import {
   betterDefaults,
   failoverTimeUnless,
   refuseBadSettings,
+  replicationRoom,
   settingsInBlock,
   socketFolder,
   weeklyLog,
@@ -230,6 +231,7 @@ async function newServerPart(
   await standIn.close();
   const settings = {
     ...betterDefaults,
+    ...replicationRoom,
     ...weeklyLog,
     'pg_keeper.auto_sync': 'on',
     ...earlier,

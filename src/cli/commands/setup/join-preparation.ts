@@ -22,6 +22,7 @@ import {
   refuseFullDisk,
 } from '../clone/target.js';
 import { accepts, addressOfHost, isOwnAddress, listenAddressesFor, portInUse, StandIn } from './address.js';
+import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './join-replica.js';
 import { differingFrom, lastValues, neededByWorkers, raisedLimits, sharedSettings } from './join-settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
 import { directoryAt, isRunning, isStandby, type LocalServer, lastBinDirectory } from './local-server.js';
@@ -41,6 +42,8 @@ export interface PreparedJoin {
   /** False if the directory holds a standby of this cluster. */
   readonly copies: boolean;
   readonly isRegistered: boolean;
+  /** Null for a node. */
+  readonly replica: ReplicaPlan | null;
   readonly settings: SettingValues;
   /** The password file that this host needs. Null if the conninfos have the password, or if there is none. */
   readonly passfile: string | null;
@@ -55,6 +58,7 @@ export interface PreparedJoin {
 
 export async function prepareJoin(options: JoinOptions): Promise<PreparedJoin> {
   nodeRequestOf(options);
+  delayOf(options);
   const owner = ownerFor(resolve(options.dataDirectory));
   const target = cloneTarget(options.dataDirectory);
   refuseUnusableFolder(owner, target.dataDirectory, 'Give another directory with -D.');
@@ -85,7 +89,9 @@ async function decide(
   // On hosts made from one image, an unused server has the same system identifier as the master.
   const replacesUnused = runs && (await isUnused(directoryAt(options.dataDirectory), owner));
   const copies = !isOfCluster || replacesUnused || (options.force === true && !runs);
-  const registered = source.nodes.find(({ name }) => isSameName(name, options.name));
+  refuseOtherKind(options, source);
+  const replica = options.replica === true ? await planReplica(options, source, target, copies) : null;
+  const registered = [...source.nodes, ...source.replicas].find(({ name }) => isSameName(name, options.name));
   const known = registered === undefined ? null : targetOf(registered.conninfo);
   const host = options.host ?? known?.calledHost ?? origin.ownAddress ?? '';
   const port = portOf(request.port, target, copies) ?? known?.port ?? 5432;
@@ -144,7 +150,8 @@ async function decide(
   const files = { dataDirectory, configFile, binDirectory: ready.binDirectory };
   const services = options.service ? await planServices(files, owner, options.name) : null;
   return {
-    ...{ source, origin, target, owner, copies, passfile, conninfo, notes },
+    ...{ source, origin, target, owner, copies, passfile, conninfo, replica },
+    notes: [...notes, ...(replica?.notes ?? [])],
     server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },
     settings: ready.settings,
     isRegistered: registered !== undefined,
@@ -177,7 +184,7 @@ function listenAddressesOf(address: string, target: CloneTarget, copies: boolean
 function nameInUse(name: string, conninfo: string): Error {
   const { host, port } = targetOf(conninfo);
   return refused(`the name ${name} belongs to the node at ${host}:${port}`, [
-    'Give this node another name with --name. pgkeeper del-node removes a node that is gone.',
+    'Give this node another name with --name. pgkeeper del-node or del-replica removes one that is gone.',
   ]);
 }
 
@@ -226,7 +233,7 @@ function refuseUnfitStandby(
   if (
     ownName !== undefined &&
     ownName !== name &&
-    source.nodes.some((node) => node.name === ownName) &&
+    [...source.nodes, ...source.replicas].some((node) => node.name === ownName) &&
     isRunning(target.dataDirectory)
   )
     throw refused(`this server is already the node ${ownName}, or a copy of it`, [

@@ -13,12 +13,19 @@ import { askPassword, givenPassword, workerRole } from './password.js';
 export interface JoinOptions extends SetupOptions {
   readonly from: string;
   readonly force?: boolean;
+  readonly replica?: boolean;
+  readonly upstream?: string;
+  readonly delay?: string;
 }
 
 export interface RegisteredNode {
   readonly name: string;
   readonly conninfo: string;
   readonly is_master: boolean;
+}
+
+export interface RegisteredReplica extends RegisteredNode {
+  readonly upstream: string | null;
 }
 
 export interface FileSetting {
@@ -32,6 +39,7 @@ export interface JoinSource {
   readonly session: Session;
   readonly master: RegisteredNode;
   readonly nodes: readonly RegisteredNode[];
+  readonly replicas: readonly RegisteredReplica[];
   readonly role: string;
   /** Undefined if the role logs in without one. */
   readonly password: string | undefined;
@@ -75,9 +83,20 @@ async function logIn(options: JoinOptions, stored: string | undefined): Promise<
   }
 }
 
-async function registeredNodes({ client }: Session): Promise<readonly RegisteredNode[]> {
-  const sql = 'select name, conninfo, is_master from pgkeeper.node_info order by seqno';
-  const { rows } = await client.query<RegisteredNode>(sql).catch((error: { readonly code?: string }) => {
+function registeredNodes(session: Session): Promise<readonly RegisteredNode[]> {
+  return registryRows(session, 'select name, conninfo, is_master from pgkeeper.node_info order by seqno');
+}
+
+export function registeredReplicas(session: Session): Promise<readonly RegisteredReplica[]> {
+  const sql = 'select name, conninfo, false as is_master, upstream from pgkeeper.replica_info order by seqno';
+  return registryRows(session, sql);
+}
+
+async function registryRows<Row extends RegisteredNode>(
+  { client }: Session,
+  sql: string,
+): Promise<readonly Row[]> {
+  const { rows } = await client.query<Row>(sql).catch((error: { readonly code?: string }) => {
     if (['42P01', '3F000', '42501'].includes(error.code ?? '')) return { rows: [] };
     throw error;
   });
@@ -101,7 +120,16 @@ export async function openSource(options: JoinOptions, stored: string | undefine
   const password = keywordOf(master.conninfo, 'password') ?? keywordOf(first.conninfo, 'password');
   const session = await connect(withPassword(master.conninfo, password));
   try {
-    return { session, master, nodes, role, password, ...(await masterConfiguration(session, master)) };
+    const replicas = await registeredReplicas(session);
+    return {
+      session,
+      master,
+      nodes,
+      replicas,
+      role,
+      password,
+      ...(await masterConfiguration(session, master)),
+    };
   } catch (error) {
     await session.client.end();
     throw error;

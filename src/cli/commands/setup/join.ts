@@ -22,6 +22,7 @@ import { refused } from '../clone/target.js';
 import { waitForVote } from '../nodes.js';
 import { withRulesOf } from './hba-rules.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
+import { replicaSteps } from './join-replica.js';
 import { clusterSettings } from './join-settings.js';
 import { type JoinOptions, onPresentMaster } from './join-source.js';
 import {
@@ -68,6 +69,7 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
       conninfo: withKeywords(ready.conninfo, { password: null }),
       copied: ready.copies,
       voting: outcome.voting,
+      replica: ready.replica !== null,
       plan: steps.map(({ text }) => text),
       dryRun: options.dryRun === true,
     });
@@ -157,7 +159,7 @@ function configure(
   if (!isNew) return;
   // A standby that cascaded has a slot only on its former upstream server.
   const slot = lastValue(ready.target.entries, 'primary_slot_name') ?? '';
-  const hasForeignSlot = slot !== '' && !source.slots.includes(slot);
+  const hasForeignSlot = slot !== '' && (ready.replica !== null || !source.slots.includes(slot));
   const upstream = withKeywords(source.master.conninfo, {
     dbname: targetOf(source.master.conninfo).database,
     application_name: name,
@@ -171,6 +173,7 @@ function configure(
 function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
   const { source, server, conninfo } = ready;
   const { name } = options;
+  if (ready.replica !== null) return replicaSteps(ready, name, ready.replica);
   const { host, port } = targetOf(conninfo);
   const isMaster = source.master.name === name;
   return [
@@ -237,11 +240,12 @@ async function untilItCounts(
 const syncBoundMs = 15_000;
 
 function report(
-  { server }: PreparedJoin,
+  { server, replica }: PreparedJoin,
   { name }: JoinOptions,
   { voting, voters, synchronous }: Outcome,
 ): void {
-  if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
+  if (replica !== null) say(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
+  else if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
   else say(`\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`);
   if (server.services === null)
     say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);

@@ -3,16 +3,18 @@ import { leadsNowhere } from '../../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { slotPrefix } from '../../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
 import { configuredStandbyNamesSql } from '../../../postgres/file-settings.js';
 import { migrateDown } from '../../../postgres/migrations.js';
 import { installedSchema } from '../../../postgres/schema-version.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
+import { answered, pollCluster } from '../../cluster/cluster-poll.js';
 import { type Session, withSession } from '../../connection/session.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { refused } from '../clone/target.js';
 import { call, waitForVote } from '../nodes.js';
-import type { RegisteredNode } from './join-source.js';
+import { type RegisteredNode, registeredReplicas } from './join-source.js';
 import type { ServerOwner } from './owner.js';
 import { workerRole } from './password.js';
 import type { Step } from './plan.js';
@@ -79,6 +81,8 @@ interface Leaving {
 export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
   const { isStandby, isRegistered, others, name, schema } = leaving.membership;
   const master = others.find(({ is_master }) => is_master);
+  const asReplica = await replicaSteps(leaving);
+  if (asReplica !== null) return asReplica;
   if (!isStandby && master !== undefined)
     throw refused(`this server accepts writes, but the registry names ${master.name} as master`, [
       'pgkeeper check shows what is wrong. Uninstall once the cluster has one master.',
@@ -97,6 +101,32 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
   };
   return [
     { text: `remove ${name} from the registry on ${master.name}`, run: () => withSession(toMaster, remove) },
+  ];
+}
+
+/** Null unless the server is a replica. The cluster is polled, because a delayed replica's registry is old. */
+async function replicaSteps({ session, membership }: Leaving): Promise<readonly Step[] | null> {
+  const { name, schema, isRegistered, isStandby } = membership;
+  if (isRegistered || schema === 'missing' || schema === 'foreign') return null;
+  const cluster = await pollCluster(session);
+  if (cluster === null || replicaNamed(cluster.registry, name) === undefined) {
+    const wasReplica = (await registeredReplicas(session)).some((one) => one.name === name);
+    return wasReplica ? [] : null;
+  }
+  const master = cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master);
+  if (master === undefined || answered(master)?.observation.inRecovery !== false)
+    throw refused(`no master answers, so the replica ${name} cannot be removed from the registry`, [
+      isStandby
+        ? 'Uninstall when there is a master again.'
+        : 'If the cluster is lost, see docs/second-site.md.',
+    ]);
+  const remove = ({ client }: Session): Promise<unknown> =>
+    call(client, 'select pgkeeper.del_replica($1::text) as done', [name]);
+  return [
+    {
+      text: `remove the replica ${name} from the registry on ${master.voter.name}`,
+      run: async () => void (await withSession(master.voter.conninfo, remove)),
+    },
   ];
 }
 

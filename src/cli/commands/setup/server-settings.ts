@@ -23,6 +23,9 @@ export const betterDefaults: SettingValues = {
   max_slot_wal_keep_size: '10GB',
 };
 
+/** For a new server: five nodes, eight replicas, a copy, a backup and a few subscribers. */
+export const replicationRoom: SettingValues = { max_wal_senders: '20', max_replication_slots: '20' };
+
 /** T = 5 s for a new cluster, unless one of the `named` settings shows that the operator has chosen. */
 export function failoverTimeUnless(named: readonly string[]): SettingValues {
   const isChosen = named.some((name) => /^pg_keeper\.(keepalives?_|lease_ttl)/.test(name));

@@ -57,7 +57,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
       ...(await leavingSteps({ session, membership, owner, directory, timeoutMs })),
       ...localSteps(session, membership, directory, services, timeoutMs),
     ];
-    const endsCluster = !membership.isStandby && membership.others.length > 0;
+    const endsCluster = !membership.isStandby && membership.isRegistered && membership.others.length > 0;
     const unit =
       services.workers.length > 0 ? await bypassedUnit(directory.path, directory.configFile) : null;
     const notes = [

@@ -7,6 +7,9 @@ import type pg from 'pg';
 import { discardClient, openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { wholeConninfo } from '../../../postgres/node-address.js';
 import { parseDuration } from '../../../text/duration.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
+import { pollAsked } from '../../cluster/cluster-poll.js';
+import { unknownNode } from '../../terminal/unknown-node.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { conninfoOf } from '../../connection/connection-options.js';
 import { answerBoundMs } from '../../connection/session.js';
@@ -57,6 +60,8 @@ export async function runSwitchover(
       const whole = nodes.map((node) => ({ ...node, conninfo: wholeConninfo(node.conninfo) }));
       return { id: Number((asked as { id: string }).id), nodes: whole, master: conninfo };
     } catch (error) {
+      const registry = (await pollAsked({ client, conninfo }).catch(() => null))?.observation.registry ?? null;
+      if (target !== null && replicaNamed(registry, target) !== undefined) throw unknownNode(registry, target);
       throw sqlFailure(error);
     }
   });

@@ -1,11 +1,12 @@
 /** What the dashboard shows of a poll. It copies chosen fields only, because a poll holds conninfos. Pure. */
-import { streamsFrom } from '../../../core/detection/suspicion.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
 import { formatBytes } from '../../../text/bytes.js';
-import { answered, type ClusterPoll, holdsCommits, type NodePoll } from '../../cluster/cluster-poll.js';
-import type { ClusterStatus, NodeStatus } from '../../cluster/cluster-status.js';
+import { formatDuration } from '../../../text/duration.js';
+import { type ClusterPoll, holdsCommits } from '../../cluster/cluster-poll.js';
+import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../cluster/cluster-status.js';
 import { type Forecast, forecastOf } from '../../cluster/forecast.js';
+import { replicaTroubles, senderOf } from '../../cluster/replica-status.js';
 import { statusOf } from '../../commands/status.js';
 import { listenerUrlOf } from '../listener-url.js';
 import { healthOf } from './health.js';
@@ -25,15 +26,18 @@ export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { read
     master: status.master,
     votes: status.quorum,
     sync: syncText(status, isHolding),
-    members: status.nodes.map((node) => memberOf(poll, node, forecast.master_alive)),
+    members: [
+      ...status.nodes.map((node) => memberOf(poll, node, forecast.master_alive)),
+      ...status.replicas.map((replica) => replicaMember(poll, replica)),
+    ],
     takeover: takeoverOf(forecast),
     warnings: [...status.warnings, ...further, ...lagWarnings(status)].map(maskConninfo).map(withRemedy),
   };
   return { health: healthOf(status, cluster, isHolding), cluster };
 }
 
-function lagWarnings({ nodes }: ClusterStatus): readonly string[] {
-  return nodes
+function lagWarnings({ nodes, replicas }: ClusterStatus): readonly string[] {
+  return [...nodes, ...replicas.map(withoutDelay)]
     .filter(isFarBehind)
     .map(
       ({ name, lag_bytes: lag }) =>
@@ -41,7 +45,12 @@ function lagWarnings({ nodes }: ClusterStatus): readonly string[] {
     );
 }
 
-function isFarBehind({ lag_bytes: lag }: NodeStatus): boolean {
+/** The replay of a delayed replica is meant to be behind. */
+function withoutDelay(replica: ReplicaStatus): ReplicaStatus {
+  return replica.delay_ms ? { ...replica, lag_bytes: replica.receive_lag_bytes } : replica;
+}
+
+function isFarBehind({ lag_bytes: lag }: Pick<NodeStatus, 'lag_bytes'>): boolean {
   return lag !== null && lag >= farBehindBytes;
 }
 
@@ -54,7 +63,7 @@ function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHold
 
 function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): Member {
   const polled = poll.nodes.find(({ voter }) => voter.name === node.name);
-  const upstream = upstreamOf(poll, node.name, polled);
+  const upstream = polled === undefined ? null : senderOf(poll, polled);
   const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';
   const state = lacksWorker ? 'no worker' : node.state;
   return {
@@ -74,27 +83,36 @@ function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): 
   };
 }
 
+function replicaMember(poll: ClusterPoll, replica: ReplicaStatus): Member {
+  const { name, reachable, delay_ms: delayMs } = replica;
+  const polled = poll.replicas?.find(({ voter }) => voter.name === name);
+  const isTroubled =
+    replicaTroubles(poll).some(({ node }) => node === name) || isFarBehind(withoutDelay(replica));
+  const state =
+    replica.role === 'promoted' ? 'promoted' : reachable && !replica.worker ? 'no worker' : replica.state;
+  return {
+    name,
+    role: 'replica',
+    level: !reachable || replica.role === 'promoted' ? 'problem' : isTroubled ? 'warning' : 'ok',
+    state: delayMs ? `${state}, delayed by ${formatDuration(delayMs)}` : state,
+    isReachable: reachable,
+    address: replica.address,
+    upstream: replica.streams_from,
+    syncState: null,
+    lagBytes: replica.lag_bytes,
+    timeline: replica.timeline,
+    lsn: replica.lsn,
+    voteFor: null,
+    dashboard: polled === undefined ? null : listenerUrlOf(polled, '/ui'),
+  };
+}
+
 function levelOf(node: NodeStatus, master: string | null, upstream: string | null): Level {
   if (!node.reachable || node.disk !== null) return 'problem';
   if (node.role === 'witness') return 'ok';
   if ((node.role === 'master') !== (node.name === master)) return 'problem';
   if (node.role === 'master') return node.state.startsWith('master:') ? 'ok' : 'warning';
   return node.state === 'standby:connected' && upstream !== null && !isFarBehind(node) ? 'ok' : 'warning';
-}
-
-/**
- * Prefers the sender's pg_stat_replication. It also knows a standby that this node cannot reach, or that uses
- * another address than the registered one.
- */
-function upstreamOf({ nodes }: ClusterPoll, name: string, polled: NodePoll | undefined): string | null {
-  const own = answered(polled)?.observation;
-  if (own !== undefined && own.walReceiver?.status !== 'streaming') return null;
-  const others = nodes.filter(({ voter }) => voter.kind === 'node' && voter.name !== name);
-  const sender =
-    others.find((node) =>
-      answered(node)?.observation.replication.some((row) => row.name === name && row.state === 'streaming'),
-    ) ?? others.find(({ voter }) => own !== undefined && streamsFrom(own, voter));
-  return sender?.voter.name ?? null;
 }
 
 function takeoverOf(forecast: Forecast): Takeover {

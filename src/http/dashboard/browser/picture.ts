@@ -83,6 +83,7 @@ function card(member: Member, cluster: Cluster): View {
   const holder = voteFor === cluster.master && cluster.takeover.isMasterAlive ? 'the master' : voteFor;
   const vote =
     isReachable &&
+    role !== 'replica' &&
     (voteFor === null ? 'vote not held' : `votes for ${isMaster && voteFor === name ? 'itself' : holder}`);
   return h(
     `div.card.${level}${isActing ? '.acting' : ''}`,

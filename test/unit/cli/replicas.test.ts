@@ -1,0 +1,104 @@
+/** What the commands say about replicas, and the options of `join --replica`. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { answered, type ClusterPoll, type ReplicaPoll } from '../../../src/cli/cluster/cluster-poll.js';
+import { replicaTroubles } from '../../../src/cli/cluster/replica-status.js';
+import { replicaLimitFindings } from '../../../src/cli/commands/check/limits.js';
+import { findingsOfServer } from '../../../src/cli/commands/check/server.js';
+import { delayOf } from '../../../src/cli/commands/setup/join-replica.js';
+import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
+import { overviewOf } from '../../../src/cli/daemon/dashboard/overview.js';
+import { patroniCluster } from '../../../src/cli/daemon/patroni-cluster.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import type { Observation } from '../../../src/core/model/types.js';
+import { clusterOf, factsOfServer, gone, goodSettings, noObstacles, voterOf } from '../../support/cluster-polls.js';
+
+interface Changes {
+  readonly upstream?: string;
+  readonly state?: string | null;
+  readonly delayMs?: number;
+  readonly observation?: Partial<Observation>;
+  readonly isDown?: boolean;
+}
+
+function withReplica(changes: Changes = {}, cluster = clusterOf()): ClusterPoll {
+  const { upstream = null, state = 'replica:streaming', delayMs = 0 } = changes;
+  const standby = answered(cluster.nodes[1]);
+  assert.ok(standby);
+  const poll: ReplicaPoll['poll'] = changes.isDown
+    ? { kind: 'silent', failure: gone }
+    : {
+        ...standby,
+        observation: { ...standby.observation, nodeName: 'r1', ...changes.observation },
+        workers: state === null ? [] : [{ node: 'r1', state, silentMs: 10 }],
+        obstacleFacts: { ...noObstacles, applyDelayMs: delayMs },
+      };
+  return { ...cluster, replicas: [{ voter: voterOf('r1', 1), upstream, poll }] };
+}
+
+test('a healthy replica changes nothing in the status but `replicas`, and gets a table of its own', () => {
+  const [alone, status] = [statusOf(clusterOf()), statusOf(withReplica({ delayMs: 3_600_000 }))];
+  assert.deepEqual([status.quorum, status.warnings, status.nodes.length], [alone.quorum, alone.warnings, 3]);
+  assert.deepEqual(alone.replicas, []);
+  assert.match(statusLines(status).at(-1) ?? '', /^r1 +r1 +replica:streaming +\(master\) +n1 .* 1h$/);
+  assert.ok(statusLines(status, 60).every((line) => line.length <= 60));
+});
+
+test('each trouble of a replica is named, and only a promotion is a problem', () => {
+  const cases: readonly (readonly [Changes, string, RegExp])[] = [
+    [{ isDown: true }, 'warning', /cannot be reached.*del-replica r1/],
+    [{ state: null }, 'warning', /no running worker/],
+    [{ observation: { walReceiver: null } }, 'warning', /does not stream/],
+    [{ observation: { replayPaused: true } }, 'warning', /paused its replay/],
+    [{ upstream: 'n2' }, 'warning', /streams from n1, not from its upstream n2/],
+    [{ state: 'replica:diverged', delayMs: 1000 }, 'warning', /needs a rewind.*pgkeeper rejoin/],
+    [{ observation: { inRecovery: false, walReceiver: null } }, 'problem', /was promoted/],
+  ];
+  for (const [changes, level, text] of cases) {
+    const found = replicaTroubles(withReplica(changes));
+    assert.deepEqual(found.map((one) => one.level), [level]);
+    assert.match(`${found[0]?.text} ${found[0]?.mend}`, text);
+  }
+});
+
+test('the dashboard warns of a large replay lag only if the replica has no delay', () => {
+  const end = parseLsn('5/0');
+  const ahead = { observation: { received: end, replayed: end } };
+  const cluster = clusterOf({ n1: ahead, n2: ahead, n3: ahead });
+  const observation = { replayed: parseLsn('1/0') };
+  const levelWith = (delayMs: number) =>
+    overviewOf(withReplica({ delayMs, observation }, cluster)).cluster.members.at(-1)?.level;
+  assert.deepEqual([levelWith(0), levelWith(1000)], ['warning', 'ok']);
+});
+
+test("/cluster describes a replica with Patroni's tags", () => {
+  const { members } = patroniCluster(withReplica({ upstream: 'n1', delayMs: 1000 }), 's') as {
+    members: readonly { role: string; tags?: object }[];
+  };
+  assert.equal(members.at(-1)?.role, 'replica');
+  assert.deepEqual(members.at(-1)?.tags, { nofailover: true, nosync: true, noloadbalance: true, replicatefrom: 'n1' });
+});
+
+test('check counts replicas in max_wal_senders, and accepts higher limits on them', () => {
+  const context = { programVersion: '0.1.0', others: ['n2', 'n3'], registered: true, hasPassword: false };
+  const levelWith = (replicas: number) =>
+    findingsOfServer(factsOfServer('n1'), { ...context, replicas }).find(({ topic }) => topic === 'max_wal_senders')?.level;
+  assert.deepEqual([6, 7, 9].map(levelWith), ['ok', 'warning', 'problem']);
+  const findingsWith = (value: string) =>
+    replicaLimitFindings(
+      factsOfServer('n1'),
+      factsOfServer('r1', { settings: { ...goodSettings, max_connections: { value, source: null } } }),
+    ).length;
+  assert.deepEqual(['50', '100', '200'].map(findingsWith), [1, 0, 0]);
+});
+
+test('join validates the options of a replica', () => {
+  const base = { from: 'n1', dataDirectory: '/d', name: 'r1', service: false, timeout: '1s' };
+  assert.equal(delayOf({ ...base, replica: true, delay: '90' }), '90s');
+  assert.equal(delayOf({ ...base, replica: true }), null);
+  assert.throws(() => delayOf({ ...base, delay: '1h' }), /add --replica/);
+  assert.throws(() => delayOf({ ...base, upstream: 'n2' }), /add --replica/);
+  assert.throws(() => delayOf({ ...base, replica: true, upstream: 'R1' }), /itself/);
+  for (const delay of ['', 'soon', '-1h', '30d', "1h'"])
+    assert.throws(() => delayOf({ ...base, replica: true, delay }), /--delay/);
+});
