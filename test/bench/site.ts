@@ -1,17 +1,20 @@
 /** Creates the clusters of one benchmark case, and removes them afterwards. */
 
+import { replicationRoom } from '../../src/cli/commands/setup/server-settings.js';
 import { shortRetryInterval } from '../../src/postgres/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
-import { type ClusterOptions, TestCluster } from '../../src/testbed/cluster.js';
+import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
 import { Hosts } from '../support/hosts.js';
 import { preparedServers } from '../support/prepared-servers.js';
+import { addReplica, untilReplicasStream } from './replicas.js';
 
 export interface Layout {
   /** Default: 3. */
   readonly nodes?: number;
+  readonly replicas?: number;
   /** Default: 1 s, which makes T = 3 s. */
   readonly keepaliveTime?: string;
   /** The round trip between two nodes. The client's is half of it. Default: all nodes are on loopback. */
@@ -41,8 +44,11 @@ export class Site {
     const cluster = await this.#cluster(layout, {
       keepaliveTime: layout.keepaliveTime ?? '1s',
       syncNames: `ANY 1 (${namesOf(layout).join(', ')})`,
+      ...(layout.replicas === undefined ? {} : { settings: replicationRoom, makeServers }),
     });
     await cluster.create();
+    for (let i = 1; i <= (layout.replicas ?? 0); i++) await addReplica(cluster, `r${i}`);
+    await untilReplicasStream(cluster.node('n1'));
     await createWritesTable(cluster.node('n1').server);
     return cluster;
   }

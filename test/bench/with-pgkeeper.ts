@@ -6,6 +6,7 @@ import { until } from '../../src/testbed/until.js';
 import { auditWrites, type Writer } from '../../src/testbed/writer.js';
 import type { Figure } from './figure.js';
 import { underPgbench } from './pgbench.js';
+import { untilReplicasStream } from './replicas.js';
 import type { Site } from './site.js';
 import { warmUp, writingMs } from './warm-up.js';
 
@@ -88,6 +89,7 @@ export class WithPgkeeper {
 
   async #settle(writer: Writer, master: TestNode): Promise<void> {
     await this.#cluster.untilSettled(master.name);
+    await untilReplicasStream(master);
     this.#settledAt = performance.now();
     await writer.stop();
     this.#lostRows += (await auditWrites([writer], master.server)).lost.length;

@@ -20,14 +20,21 @@ describe('the commands with replicas', { concurrency: false }, () => {
   const joins = (host: SetupHost, ...more: string[]) =>
     host.setUp('join', '--from', `127.0.0.1:${ports.get(n1)}`, ...own(host), ...more);
   const at = (host: SetupHost, ...args: string[]) =>
-    host.run([...args, '-d', `host=127.0.0.1 port=${ports.get(host)} dbname=postgres user=pgkeeper passfile=${passfile}`]);
+    host.run([
+      ...args,
+      '-d',
+      `host=127.0.0.1 port=${ports.get(host)} dbname=postgres user=pgkeeper passfile=${passfile}`,
+    ]);
   const delayOf = async (host: SetupHost) =>
     (await host.query('show recovery_min_apply_delay'))[0].recovery_min_apply_delay;
 
   const step = (title: string, body: () => Promise<void>) =>
     test(title, () =>
       body().catch((error) => {
-        throw withLogs(error, hosts.map((host) => host.workerLog.split('\n').slice(-12).join('\n')).join('\n'));
+        throw withLogs(
+          error,
+          hosts.map((host) => host.workerLog.split('\n').slice(-12).join('\n')).join('\n'),
+        );
       }),
     );
 
@@ -53,7 +60,10 @@ describe('the commands with replicas', { concurrency: false }, () => {
   before(async () => {
     for (const host of hosts) ports.set(host, String(await freePort('127.0.0.1')));
     writeFileSync(passwordFile, 'secret\n');
-    await ends(n1.setUp('init', '--host', '127.0.0.1', '--passfile', passfile, '--set', keepalive, ...own(n1)), 0);
+    await ends(
+      n1.setUp('init', '--host', '127.0.0.1', '--passfile', passfile, '--set', keepalive, ...own(n1)),
+      0,
+    );
     n1.startWorker();
     await ends(joins(n2), 0);
     n2.startWorker();
@@ -120,13 +130,20 @@ describe('the commands with replicas', { concurrency: false }, () => {
       await ends(at(r1, ...more, 'r1'), 2, /r1 is a replica.*make-node r1/s);
     await ends(at(n1, 'restart', 'r1'), 2, /r1 is a replica/);
     const uri = await ends(at(late, 'uri', '--replicas'), 0, /leaving out the replica late/);
-    assert.deepEqual(uri.match(/(?<=127\.0\.0\.1:)\d+/g), [r1, n1, n2].map((host) => ports.get(host)));
+    assert.deepEqual(
+      uri.match(/(?<=127\.0\.0\.1:)\d+/g),
+      [r1, n1, n2].map((host) => ports.get(host)),
+    );
   });
 
   step('set reaches a replica, and restart does not leave it with a lower limit', async () => {
     await ends(at(n1, 'set', 'max_connections=110'), 0, /the replicas \(r1, late\) apply this/);
     await eventually('r1 has the value', () => ends(at(n1, 'status'), 0, /replica r1 has a pending restart/));
-    await ends(at(n1, 'restart', '--dry-run'), 4, /on r1: restart.*on late: ALTER SYSTEM SET max_connections = 110/s);
+    await ends(
+      at(n1, 'restart', '--dry-run'),
+      4,
+      /on r1: restart.*on late: ALTER SYSTEM SET max_connections = 110/s,
+    );
     await ends(at(n1, 'set', '--reset', 'max_connections'), 0);
   });
 
@@ -160,6 +177,14 @@ describe('the commands with replicas', { concurrency: false }, () => {
   step('join adopts a standby as a replica', async () => {
     await ends(joins(r1, '--replica', '--delay', '5min'), 0, /Plan for r1, the standby/);
     const { replicas } = await statusAt(n1);
-    assert.deepEqual(replicas.map((one) => [one.name, one.streams_from, one.delay_ms]), [['r1', 'n1', 300_000]]);
+    assert.deepEqual(
+      replicas.map((one) => [one.name, one.streams_from, one.delay_ms]),
+      [['r1', 'n1', 300_000]],
+    );
+    await ends(r1.run(['uninstall', '-D', r1.data]), 0);
+    await n1.query('create table latest ()');
+    await ends(joins(r1, '--replica', '--name', 'r2'), 4, /has a delay of 5min.*--name r1/s);
+    await ends(joins(r1, '--replica'), 0, /r1 has joined/);
+    assert.deepEqual(await r1.query("select where to_regclass('latest') is not null"), []);
   });
 });

@@ -11,7 +11,14 @@ import { overviewOf } from '../../../src/cli/daemon/dashboard/overview.js';
 import { patroniCluster } from '../../../src/cli/daemon/patroni-cluster.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Observation } from '../../../src/core/model/types.js';
-import { clusterOf, factsOfServer, gone, goodSettings, noObstacles, voterOf } from '../../support/cluster-polls.js';
+import {
+  clusterOf,
+  factsOfServer,
+  gone,
+  goodSettings,
+  noObstacles,
+  voterOf,
+} from '../../support/cluster-polls.js';
 
 interface Changes {
   readonly upstream?: string;
@@ -56,7 +63,10 @@ test('each trouble of a replica is named, and only a promotion is a problem', ()
   ];
   for (const [changes, level, text] of cases) {
     const found = replicaTroubles(withReplica(changes));
-    assert.deepEqual(found.map((one) => one.level), [level]);
+    assert.deepEqual(
+      found.map((one) => one.level),
+      [level],
+    );
     assert.match(`${found[0]?.text} ${found[0]?.mend}`, text);
   }
 });
@@ -76,13 +86,20 @@ test("/cluster describes a replica with Patroni's tags", () => {
     members: readonly { role: string; tags?: object }[];
   };
   assert.equal(members.at(-1)?.role, 'replica');
-  assert.deepEqual(members.at(-1)?.tags, { nofailover: true, nosync: true, noloadbalance: true, replicatefrom: 'n1' });
+  assert.deepEqual(members.at(-1)?.tags, {
+    nofailover: true,
+    nosync: true,
+    noloadbalance: true,
+    replicatefrom: 'n1',
+  });
 });
 
 test('check counts replicas in max_wal_senders, and accepts higher limits on them', () => {
   const context = { programVersion: '0.1.0', others: ['n2', 'n3'], registered: true, hasPassword: false };
   const levelWith = (replicas: number) =>
-    findingsOfServer(factsOfServer('n1'), { ...context, replicas }).find(({ topic }) => topic === 'max_wal_senders')?.level;
+    findingsOfServer(factsOfServer('n1'), { ...context, replicas }).find(
+      ({ topic }) => topic === 'max_wal_senders',
+    )?.level;
   assert.deepEqual([6, 7, 9].map(levelWith), ['ok', 'warning', 'problem']);
   const findingsWith = (value: string) =>
     replicaLimitFindings(

@@ -90,7 +90,9 @@ async function decide(
   const replacesUnused = runs && (await isUnused(directoryAt(options.dataDirectory), owner));
   const copies = !isOfCluster || replacesUnused || (options.force === true && !runs);
   refuseOtherKind(options, source);
-  const replica = options.replica === true ? await planReplica(options, source, target, copies) : null;
+  const streamsAs = runs && !copies ? streamingName(target) : null;
+  const replica =
+    options.replica === true ? await planReplica(options, source, target, { copies, streamsAs }) : null;
   const registered = [...source.nodes, ...source.replicas].find(({ name }) => isSameName(name, options.name));
   const known = registered === undefined ? null : targetOf(registered.conninfo);
   const host = options.host ?? known?.calledHost ?? origin.ownAddress ?? '';

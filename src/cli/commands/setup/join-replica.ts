@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
+import { isManagedSlot } from '../../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { withClient } from '../../../postgres/connect.js';
 import { applyDelayIn, applyDelaySetting } from '../../../process/apply-delay.js';
@@ -56,11 +57,12 @@ export function refuseOtherKind({ name, replica }: JoinOptions, { nodes, replica
   ]);
 }
 
+/** `streamsAs` is the application_name of a running standby that is adopted. */
 export async function planReplica(
   options: JoinOptions,
   source: JoinSource,
   target: CloneTarget,
-  copies: boolean,
+  { copies, streamsAs }: { readonly copies: boolean; readonly streamsAs: string | null },
 ): Promise<ReplicaPlan> {
   const { name } = options;
   const { rows } = await source.session.client.query(
@@ -82,14 +84,18 @@ export async function planReplica(
   const [present, slot] = [applyDelayIn(kept), lastValue(kept, 'primary_slot_name') ?? ''];
   const delay = delayOf(options);
   const isDelayedAlready = present !== null && delay !== '0';
-  const notes = [
-    ...(isDelayedAlready
-      ? [`this server has a delay of ${present}, so it may take that long until it streams as ${name}`]
-      : []),
-    ...(slot === ''
-      ? []
-      : [`a replica streams without a slot; afterwards drop the slot "${slot}", or it retains WAL`]),
-  ];
+  if (isDelayedAlready && streamsAs !== name && !source.replicas.some((one) => one.name === name))
+    throw refused(
+      `this server has a delay of ${present}, so it could take that long until it streams as ${name}`,
+      [
+        ...(streamsAs === null ? [] : [`To keep its view of the past, use --name ${streamsAs}.`]),
+        `To let it catch up first, remove ${applyDelaySetting} from its configuration, and give --delay ${present}.`,
+      ],
+    );
+  const isOwnSlot = slot !== '' && !isManagedSlot(slot);
+  const notes = isOwnSlot
+    ? [`a replica streams without a slot; afterwards drop the slot "${slot}", or it retains WAL`]
+    : [];
   return { upstream, delay, isDelayedAlready, notes };
 }
 
@@ -141,7 +147,7 @@ export function replicaSteps(joining: Joining, name: string, plan: ReplicaPlan):
     text: `stream from ${from.name}`,
     run: async () => {
       await change({
-        primary_conninfo: withKeywords(from.conninfo, { dbname: null, application_name: name }),
+        primary_conninfo: withKeywords(from.conninfo, { application_name: name }),
       });
       const { host = '', port = 0 } = addressOf(from.conninfo) ?? {};
       await until(streamsFromSql, [host, String(port)], `does not stream from ${from.name}`);

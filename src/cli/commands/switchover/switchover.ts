@@ -4,18 +4,18 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { replicaNamed } from '../../../core/model/replicas.js';
 import { discardClient, openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { wholeConninfo } from '../../../postgres/node-address.js';
 import { parseDuration } from '../../../text/duration.js';
-import { replicaNamed } from '../../../core/model/replicas.js';
 import { pollAsked } from '../../cluster/cluster-poll.js';
-import { unknownNode } from '../../terminal/unknown-node.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { conninfoOf } from '../../connection/connection-options.js';
 import { answerBoundMs } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
+import { unknownNode } from '../../terminal/unknown-node.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
 import { rehearse, type SwitchoverOptions } from './rehearsal.js';
 
@@ -60,8 +60,10 @@ export async function runSwitchover(
       const whole = nodes.map((node) => ({ ...node, conninfo: wholeConninfo(node.conninfo) }));
       return { id: Number((asked as { id: string }).id), nodes: whole, master: conninfo };
     } catch (error) {
-      const registry = (await pollAsked({ client, conninfo }).catch(() => null))?.observation.registry ?? null;
-      if (target !== null && replicaNamed(registry, target) !== undefined) throw unknownNode(registry, target);
+      const registry =
+        (await pollAsked({ client, conninfo }).catch(() => null))?.observation.registry ?? null;
+      if (target !== null && replicaNamed(registry, target) !== undefined)
+        throw unknownNode(registry, target);
       throw sqlFailure(error);
     }
   });
