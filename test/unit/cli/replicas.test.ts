@@ -48,7 +48,7 @@ test('a healthy replica changes nothing in the status but `replicas`, and gets a
   assert.deepEqual([status.quorum, status.warnings, status.nodes.length], [alone.quorum, alone.warnings, 3]);
   assert.deepEqual(alone.replicas, []);
   assert.match(statusLines(status).at(-1) ?? '', /^r1 +r1 +replica:streaming +\(master\) +n1 .* 1h$/);
-  assert.ok(statusLines(status, 60).every((line) => line.length <= 60));
+  for (const line of statusLines(status, 60).join('\n').split('\n')) assert.ok(line.length <= 60, line);
 });
 
 test('each trouble of a replica is named, and only a promotion is a problem', () => {
