@@ -72,6 +72,8 @@ begin
       then 'grant select, insert, update, delete on pgkeeper.lag_samples to %1$s' end,
     case when to_regclass('pgkeeper.replica_info') is not null
       then 'grant select, insert, update, delete on pgkeeper.replica_info to %1$s' end,
+    case when to_regclass('pgkeeper.replication_hosts') is not null
+      then 'grant select, insert, update, delete on pgkeeper.replication_hosts to %1$s' end,
     case when to_regclass('pgkeeper.history') is not null
       then 'grant select on pgkeeper.history, pgkeeper.lag_history to %1$s' end,
     -- pgkeeper set. Whoever writes these tables can run shell commands on every node (SECURITY.md).

@@ -97,4 +97,19 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       const { runPriority } = await import('./commands/node-plan.js');
       finish(await runPriority(node, wanted, options));
     });
+  const replicationHost = program
+    .command('replication-host')
+    .summary('Give a node a separate address for replication')
+    .description(
+      'Set the address at which standbys stream, rewind and copy from a node. Polls and votes keep ' +
+        'using its conninfo. Run it on any node.',
+    )
+    .argument('<node>', 'name of the node')
+    .argument('<address|default>', 'IP address or host name; default = the host of its conninfo');
+  addConnectionOptions(replicationHost)
+    .option('--json', 'print JSON')
+    .action(async (node: string, wanted: string, options) => {
+      const { runReplicationHost } = await import('./commands/replication-host.js');
+      finish(await runReplicationHost(node, wanted, options));
+    });
 }

@@ -1,5 +1,6 @@
 /** The statement that polls a server, and the conversion of its result to an Observation. */
 
+import { withReplicationHosts } from '../core/detection/replication-host.js';
 import { parseLsn } from '../core/formats/lsn.js';
 import { cutMark } from '../core/formats/worker-names.js';
 import { ballotOf } from '../core/history/ballot.js';
@@ -187,7 +188,7 @@ export function registryOf(json: RegistryJson | null): Registry | null {
     epoch: Number(json.epoch),
     version: Number(json.version),
     systemIdentifier: json.systemIdentifier,
-    voters: json.voters.map(withWholeConninfo),
+    voters: json.voters.map((voter) => withWholeConninfo(withReplicationHosts(voter, json.nodes))),
     nodes: json.nodes.map(withWholeConninfo),
   };
 }

@@ -138,6 +138,12 @@ export interface NodePlanTable {
   readonly priority: number | null;
 }
 
+export interface ReplicationHostsTable {
+  readonly name: string;
+  readonly host: string | null;
+  readonly former_host: string | null;
+}
+
 /** One row. */
 export interface ClusterPlanTable {
   readonly only_row: Generated<boolean>;
@@ -210,6 +216,7 @@ export interface Database {
   readonly node_state: NodeStateTable;
   readonly requests: RequestsTable;
   readonly node_plan: NodePlanTable;
+  readonly replication_hosts: ReplicationHostsTable;
   readonly cluster_plan: ClusterPlanTable;
   readonly status: StatusView;
   readonly repl_status: ReplStatusView;

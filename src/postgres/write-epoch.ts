@@ -111,6 +111,7 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
       .execute();
   }
   await takeOverPlan(trx, nodes);
+  await takeOverReplicationHosts(trx, nodes);
   await trx.deleteFrom('witness_info').where('name', 'not in', namesOf(witnesses)).execute();
   for (const { seqno, name, conninfo, database, identity } of witnesses) {
     if (identity === undefined) continue;
@@ -168,6 +169,16 @@ async function takeOverReplicas(trx: Transaction<Database>, basis: Registry): Pr
     upstream,
   }));
   if (replicas.length > 0) await trx.insertInto('replica_info').values(replicas).execute();
+}
+
+/** A registry of release 0.2.0 lacks the table. */
+async function takeOverReplicationHosts(trx: Transaction<Database>, nodes: readonly Voter[]): Promise<void> {
+  const { rows } = await sql`select where to_regclass('pgkeeper.replication_hosts') is not null`.execute(trx);
+  if (rows.length === 0) return;
+  await trx.deleteFrom('replication_hosts').execute();
+  for (const { name, replicationHost: host = null, formerReplicationHost: former_host = null } of nodes)
+    if (host !== null || former_host !== null)
+      await trx.insertInto('replication_hosts').values({ name, host, former_host }).execute();
 }
 
 /** Never empty, because "not in ()" is a syntax error. */

@@ -5,6 +5,8 @@
  */
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
+import { replicationConninfo } from '../core/detection/replication-host.js';
+import type { Voter } from '../core/model/types.js';
 import { queryWithDeadline, withClient } from '../postgres/connect.js';
 import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
 import { replaceFile } from './configuration-change.js';
@@ -67,6 +69,8 @@ export function knownNodes(dataDirectory: string): readonly KnownNode[] {
 
 export interface FoundMaster extends KnownNode {
   readonly epoch: number;
+  /** The conninfo for a rewind or copy. */
+  readonly source: string;
 }
 
 interface Answer extends FoundMaster {
@@ -104,13 +108,17 @@ async function ask({ name, conninfo }: KnownNode): Promise<Answer | null> {
       async (client) => {
         const { rows } = await queryWithDeadline(
           client,
-          'select not pg_is_in_recovery() and master = $1 as is_master, epoch::text from pgkeeper.cluster_state',
+          `select not pg_is_in_recovery() and master = $1 as is_master, epoch::text,
+            (select n from jsonb_array_elements(nodes) n where n ->> 'name' = $1) as node from pgkeeper.cluster_state`,
           [name],
           askBoundMs,
         );
-        const row = rows[0] as { readonly is_master: boolean | null; readonly epoch: string } | undefined;
+        const row = rows[0] as
+          | { readonly is_master: boolean | null; readonly epoch: string; readonly node: Voter | null }
+          | undefined;
         if (row === undefined) return null;
-        return { name, conninfo, isMaster: row.is_master === true, epoch: Number(row.epoch) };
+        const source = replicationConninfo({ ...row.node, conninfo });
+        return { name, conninfo, source, isMaster: row.is_master === true, epoch: Number(row.epoch) };
       },
     );
   } catch {

@@ -162,7 +162,7 @@ export async function finishUnfinished(control: ServerControl, nodeName: string)
       throw new Error(
         `${master.name} is the master of epoch ${master.epoch}, and this node has already followed a master of epoch ${ballot}`,
       );
-    const left = await control.copy(master.conninfo, true);
+    const left = await control.copy(master.source, true);
     control.markFenced(null);
     if (ballot > 0) control.follow(nowhereConninfo({ name: nodeName }, followed, ballotText(ballot)));
     return `fresh copy of ${master.name}, since ${broken}${left}`;

@@ -1,8 +1,8 @@
 -- Returns node_info and witness_info in the format of cluster_state.voters. "database" is where the vote is
 -- taken; add_node ensures that it is the registry's database on every node.
--- These keys appear only when set: maintenance and priority in their node, pause in every node, and the open
--- request in the master. The replicas are a key of the first node, because workers of 0.2.0 would give an entry
--- of its own a vote.
+-- These keys appear only when set: maintenance, priority and replication hosts in their node, pause in every
+-- node, and the open request in the master. The replicas are a key of the first node, because workers of 0.2.0
+-- would give an entry of its own a vote.
 
 create function pgkeeper.registry_json() returns jsonb
 language sql stable
@@ -13,6 +13,7 @@ as $$
                                            'database', current_database(), 'seqno', n.seqno)
                         || jsonb_strip_nulls(jsonb_build_object(
                              'maintenance', nullif(p.maintenance, false), 'priority', p.priority,
+                             'replicationHost', h.host, 'formerReplicationHost', h.former_host,
                              'pause', (select nullif(c.pause, 'off') from pgkeeper.cluster_plan c)))
                         || coalesce((select jsonb_build_object('request', jsonb_build_object(
                                               'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch))
@@ -25,6 +26,7 @@ as $$
                                      having count(*) > 0), '{}') as voter
         from pgkeeper.node_info n
         left join pgkeeper.node_plan p on p.name = n.name
+        left join pgkeeper.replication_hosts h on h.name = n.name
         union all
         select w.seqno, jsonb_build_object('name', w.name, 'kind', 'witness', 'conninfo', w.conninfo,
                                            'database', w.database, 'seqno', w.seqno,

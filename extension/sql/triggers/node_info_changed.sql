@@ -15,6 +15,9 @@ begin
     end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
+  if tg_table_name = 'node_info' and tg_level = 'ROW' then
+    perform pgkeeper.forget_replication_host(to_jsonb(old), to_jsonb(new));
+  end if;
   if tg_table_name = 'replica_info' and tg_op in ('INSERT', 'UPDATE') then
     -- A restore may load a replica before its upstream. The cluster state has no master then.
     if (select c.master is not null from pgkeeper.cluster_state c) then

@@ -6,6 +6,8 @@ export interface NodeStatus {
   readonly name: string;
   /** Host and port from the registered conninfo. Null if the conninfo names no host. */
   readonly address: string | null;
+  /** Where standbys replicate from this node. Null if they use `address`. */
+  readonly replication_host: string | null;
   readonly role: 'master' | 'standby' | 'witness';
   readonly state: string;
   readonly reachable: boolean;

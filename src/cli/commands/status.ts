@@ -76,6 +76,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
   return {
     name: voter.name,
     address: shownAddress(voter.conninfo),
+    replication_host: voter.replicationHost ?? null,
     role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
     state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
     reachable: poll !== null,

@@ -7,7 +7,8 @@
 import { keywordOf, parseConninfo, withKeywords } from '../formats/conninfo.js';
 import { ballotTextOfDead } from '../history/ballot.js';
 import type { Observation, Voter } from '../model/types.js';
-import { addressOf } from './suspicion.js';
+import { replicationConninfo } from './replication-host.js';
+import { addressOf, isAddressOf } from './suspicion.js';
 
 const noServer = '/pgkeeper-no-server';
 
@@ -22,13 +23,14 @@ export function followConninfo(
   ballot: string,
   targetsOwn = '',
 ): string {
-  const address = addressOf(target.conninfo);
+  const upstream = replicationConninfo(target);
+  const address = addressOf(upstream);
   const base = [present, targetsOwn].find(tellsAnything) ?? target.conninfo;
   return withKeywords(base, {
     host: address?.host ?? '',
     port: String(address?.port ?? 5432),
     // The host name may not resolve on every node.
-    hostaddr: keywordOf(target.conninfo, 'hostaddr') ?? null,
+    hostaddr: keywordOf(upstream, 'hostaddr') ?? null,
     // Streaming ignores dbname. The slot sync worker of PostgreSQL 17 connects to that database.
     dbname: keywordOf(present, 'dbname') || target.database,
     target_session_attrs: null,
@@ -135,14 +137,13 @@ export function stoppedConninfo(node: Pick<Voter, 'name'>, present: string): str
   return leadingNowhere(present, { application_name: node.name });
 }
 
+/** True if primary_conninfo leads to the target, at any of its addresses. */
 export function isPointedAt(obs: Observation, target: Voter): boolean {
-  const wanted = addressOf(target.conninfo);
   const actual = addressOf(obs.primaryConninfo);
-  return (
-    wanted !== null &&
-    actual !== null &&
-    wanted.host === actual.host &&
-    wanted.port === actual.port &&
-    obs.primaryConninfo.trim() !== ''
-  );
+  return actual !== null && isAddressOf(target, actual) && obs.primaryConninfo.trim() !== '';
+}
+
+/** True if primary_conninfo names the host at which the target serves WAL now. */
+export function usesReplicationHost(obs: Observation, target: Voter): boolean {
+  return addressOf(obs.primaryConninfo)?.host === addressOf(replicationConninfo(target))?.host;
 }

@@ -18,7 +18,14 @@ import {
 } from '../links/links.js';
 import { due, note, type Turn, wake } from '../links/turn.js';
 import type { Arrived, Keeper, Link, Standby, Suspicion } from '../model/state.js';
-import { failoverTimeMs, type Observation, pollDeadlineMs, type Voter } from '../model/types.js';
+import {
+  failoverTimeMs,
+  type Observation,
+  pollDeadlineMs,
+  type Voter,
+  type WalReceiver,
+} from '../model/types.js';
+import { isReplicationHostOf } from './replication-host.js';
 
 /** Host and port a conninfo leads to, as pg_stat_wal_receiver would show them. */
 export const addressOf = remembering((conninfo): { readonly host: string; readonly port: number } | null => {
@@ -32,8 +39,13 @@ export const addressOf = remembering((conninfo): { readonly host: string; readon
 export function streamsFrom(obs: Observation, source: Voter): boolean {
   const receiver = obs.walReceiver;
   if (receiver === null || receiver.status !== 'streaming') return false;
-  const address = addressOf(source.conninfo);
-  return address !== null && receiver.host === address.host && receiver.port === address.port;
+  return isAddressOf(source, receiver);
+}
+
+/** True if a standby with this upstream address follows the node. */
+export function isAddressOf(node: Voter, { host, port }: Pick<WalReceiver, 'host' | 'port'>): boolean {
+  const address = addressOf(node.conninfo);
+  return address?.port === port && (host === address.host || isReplicationHostOf(node, host));
 }
 
 /** True if the master's server answers, but is now a standby. */

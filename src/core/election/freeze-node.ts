@@ -5,6 +5,7 @@
  */
 
 import { followConninfo, mustStopFirst, nowhereConninfo } from '../detection/following.js';
+import { replicationConninfo } from '../detection/replication-host.js';
 import { addressOf } from '../detection/suspicion.js';
 import { ballotText, type Origin } from '../history/ballot.js';
 import { isOtherHistory, isSettled, originsToKeep, unfinishedOf } from '../history/ranking.js';
@@ -41,7 +42,7 @@ export function freezeOne(
     return;
   }
   if (helpReplay(k, turn, e, link)) return;
-  const address = addressOf(self.conninfo);
+  const address = addressOf(replicationConninfo(self));
   observe(k, turn, link, 3, address === null ? undefined : { kind: 'streaming', ...address });
 }
 

@@ -12,6 +12,9 @@ export interface Voter {
   /** Database in which this voter's advisory lock lives. Advisory locks are per database. */
   readonly database: string;
   readonly seqno: number;
+  /** For a node: the host at which it serves WAL, if not that of `conninfo` (replication-host.ts). */
+  readonly replicationHost?: string;
+  readonly formerReplicationHost?: string;
   /** For a witness: the server that was added. The vote of any other server in its place is void. */
   readonly identity?: WitnessIdentity;
   /** For a node in maintenance: it is no candidate, and its worker leaves its server alone. */

@@ -2,6 +2,7 @@
 
 import { followConninfo } from '../detection/following.js';
 import { watchWithoutServer } from '../detection/polling.js';
+import { replicationConninfo } from '../detection/replication-host.js';
 import { ballotText } from '../history/ballot.js';
 import { linkOf, ownLink, voterNamed } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
@@ -55,7 +56,7 @@ export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMod
   // A standby that only lacks WAL has intact data, and the master may die before the copy is complete. So
   // those data may be deleted first only if another standby streams.
   const mayEmpty = mode !== 'copy-missing-wal' || hasOtherStandby(k, source);
-  turn.effects.push({ kind: 'rejoin-server', source: master.conninfo, mode, follow, mayEmpty });
+  turn.effects.push({ kind: 'rejoin-server', source: replicationConninfo(master), mode, follow, mayEmpty });
 }
 
 function hasOtherStandby(k: Keeper, { obs }: Link): boolean {

@@ -11,6 +11,7 @@ import {
   mustStopFirst,
   nowhereConninfo,
   stoppedConninfo,
+  usesReplicationHost,
 } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
@@ -69,6 +70,7 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
     else if (isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, registry.epoch);
   } else if (
     !isPointedAt(obs, self) ||
+    !usesReplicationHost(obs, self) ||
     isPointedInVain(k, obs, self) ||
     goesByAnotherName(k, link, obs, self)
   ) {

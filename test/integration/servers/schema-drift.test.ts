@@ -110,6 +110,11 @@ const described: Described = {
     maintenance: ['boolean', 'NOT NULL', 'may be left out'],
     priority: ['integer', 'NULL', 'may be left out'],
   },
+  replication_hosts: {
+    name: ['text', 'NOT NULL', 'must be given'],
+    host: ['text', 'NULL', 'may be left out'],
+    former_host: ['text', 'NULL', 'may be left out'],
+  },
   cluster_plan: {
     only_row: ['boolean', 'NOT NULL', 'may be left out'],
     pause: ['text', 'NOT NULL', 'may be left out'],

@@ -15,6 +15,8 @@ function shapedVoter(voter: Voter): Voter {
     conninfo: voter.conninfo,
     database: voter.database,
     seqno: voter.seqno,
+    replicationHost: voter.replicationHost,
+    formerReplicationHost: voter.formerReplicationHost,
     identity: voter.identity,
     maintenance: voter.maintenance,
     priority: voter.priority,

@@ -23,6 +23,7 @@ import { guardFindings } from './guard.js';
 import { postmasterHere } from './own-host.js';
 import { poolFindings } from './pools.js';
 import { replicaFindings } from './replicas.js';
+import { replicationHostFindings } from './replication-hosts.js';
 import { type Report, reportLines, settingRows } from './report.js';
 import { roleFindings } from './role.js';
 import { findingsOfServer } from './server.js';
@@ -89,6 +90,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(cluster === null
       ? unregistered(hasObjects, own)
       : [...ownWorkerFindings(settings, cluster), ...findingsOfCluster(cluster, servers, peers.reach)]),
+    ...(cluster === null ? [] : await replicationHostFindings(cluster)),
     ...(cluster === null ? [] : await followingFindings(cluster, postmaster === null ? null : ownName)),
   ];
   const findings = [...found, ...(cluster === null ? [] : forecastFindings(cluster, found))];

@@ -16,7 +16,7 @@ import { openFor } from './facts.js';
 
 export interface Refusal {
   readonly from: string;
-  /** The host in the registered conninfo of `from`; empty if there is none. */
+  /** The host from which `from` connects; empty if there is none. */
   readonly fromHost: string;
   readonly to: string;
   readonly user: string;
@@ -42,18 +42,44 @@ export async function followingFindings(
   cluster: ClusterPoll,
   here: string | null,
 ): Promise<readonly Finding[]> {
-  const nodes = cluster.nodes.flatMap((node): readonly Node[] => {
-    const poll = answered(node);
-    return poll === null || node.voter.kind !== 'node'
-      ? []
-      : [{ voter: node.voter, observation: poll.observation }];
-  });
+  const nodes = answeringNodes(cluster);
   if (nodes.length < 2) return [];
   const tried = await Promise.all(nodes.map((from) => followingOf(from, nodes, here)));
   return judgeFollowing({
     refusals: tried.flatMap(({ refusals }) => refusals),
     unverified: tried.flatMap(({ unverified }) => unverified),
   });
+}
+
+function answeringNodes(cluster: ClusterPoll): readonly Node[] {
+  return cluster.nodes.flatMap((node): readonly Node[] => {
+    const poll = answered(node);
+    return poll === null || node.voter.kind !== 'node'
+      ? []
+      : [{ voter: node.voter, observation: poll.observation }];
+  });
+}
+
+/** The running nodes that could not stream from the node `name` if it had this replication host. */
+export async function refusalsAt(
+  cluster: ClusterPoll,
+  name: string,
+  replicationHost: string,
+): Promise<readonly Pick<Refusal, 'from' | 'reason'>[]> {
+  const nodes = answeringNodes(cluster);
+  const node = nodes.find(({ voter }) => voter.name === name);
+  if (node === undefined) return [];
+  const to = { ...node, voter: { ...node.voter, replicationHost } };
+  const attempts = nodes
+    .filter((from) => from !== node)
+    .map(async (from) => {
+      const client = await openFor(from.voter.conninfo).catch(() => null);
+      if (client === null) return [];
+      const reason = await tryThere(client, conninfoTowards(from, to), accepted);
+      client.end().catch(() => undefined);
+      return reason === null || reason === 'unverified' ? [] : [{ from: from.voter.name, reason }];
+    });
+  return (await Promise.all(attempts)).flat();
 }
 
 async function followingOf(from: Node, nodes: readonly Node[], here: string | null): Promise<Following> {
@@ -73,7 +99,11 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
       if (reason === null) continue;
       found.push({
         from: name,
-        fromHost: keywordOf(own, 'hostaddr') ?? keywordOf(own, 'host') ?? '',
+        fromHost:
+          (to.voter.replicationHost && from.voter.replicationHost) ??
+          keywordOf(own, 'hostaddr') ??
+          keywordOf(own, 'host') ??
+          '',
         to: to.voter.name,
         user: keywordOf(conninfo, 'user') ?? 'postgres',
         reason,
@@ -105,6 +135,8 @@ const askMs = 2000;
  * WAL sender takes no SQL.
  */
 const notARefusal = /no answer in time|max_wal_senders|^the server answered with an error/;
+/** The same without the timeout, for an address whose reachability nothing else tests. */
+const accepted = /max_wal_senders|^the server answered with an error/;
 /** Matches the wording of pgkeeper.connection_failure. */
 const wantsPassword = /^dblink asks a role that is not superuser/;
 
@@ -112,7 +144,7 @@ const wantsPassword = /^dblink asks a role that is not superuser/;
  * Connects from the server of `client`. Returns the reason for a refusal, or null. Returns 'unverified' if this
  * role may not use dblink without a password.
  */
-async function tryThere(client: pg.Client, conninfo: string): Promise<string | null> {
+async function tryThere(client: pg.Client, conninfo: string, harmless = notARefusal): Promise<string | null> {
   try {
     // With a statement_timeout, pgkeeper.ask connects from this session itself. client_encoding must be that
     // of the database: any other would be set by SQL, which a WAL sender refuses.
@@ -124,7 +156,7 @@ async function tryThere(client: pg.Client, conninfo: string): Promise<string | n
       askMs * 3,
     );
     const { failure } = rows[0] as { readonly failure: string | null };
-    if (failure === null || notARefusal.test(failure)) return null;
+    if (failure === null || harmless.test(failure)) return null;
     if (!wantsPassword.test(failure)) return failure;
     // If the conninfo has a password, this error means that the server let it in without asking for one.
     return keywordOf(conninfo, 'password') === undefined ? 'unverified' : null;

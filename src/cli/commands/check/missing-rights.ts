@@ -19,6 +19,7 @@ const tableRights = pairs({
   requests: everyRow,
   node_plan: everyRow,
   lag_samples: everyRow,
+  replication_hosts: everyRow,
   settings: everyRow,
   settings_trial: everyRow,
   cluster_state: 'SELECT, UPDATE',

@@ -189,7 +189,7 @@ async function sourceOf(settings: Settings, dataDirectory: string, options: Rejo
   if (options.from !== undefined)
     return withSession(typedConninfo(options.from), async ({ conninfo }) => conninfo);
   try {
-    return (await findMaster(knownNodes(dataDirectory), settings.nodeName)).conninfo;
+    return (await findMaster(knownNodes(dataDirectory), settings.nodeName)).source;
   } catch (error) {
     throw new CommandFailure(exitCodes.cannotConnect, `the master is not found: ${messageOf(error)}`, [
       'Give it with --from.',

@@ -36,10 +36,10 @@ export function defaultHost(networks: readonly string[]): string {
   throw wrongUsage(`this host has ${what}`, ['Give the address that the other nodes use with --host.']);
 }
 
-export async function addressOfHost(host: string): Promise<string> {
+export async function addressOfHost(host: string, flag = '--host'): Promise<string> {
   const found = await lookup(host, { all: true }).catch(() => []);
   const first = found.find(({ family }) => family === 4) ?? found[0];
-  if (first === undefined) throw refused(`the host name ${host} cannot be resolved`, ['Correct --host.']);
+  if (first === undefined) throw refused(`the host name ${host} cannot be resolved`, [`Correct ${flag}.`]);
   return first.address;
 }
 
@@ -58,8 +58,22 @@ export function defaultNetwork(address: string): string {
 }
 
 /** All addresses, so that a virtual IP works too. Servers that share a host on loopback each take their own. */
-export function listenAddressesFor(address: string): string {
-  return isLoopback(address) ? address : '*';
+export function listenAddressesFor(addresses: readonly string[]): string {
+  return addresses.every(isLoopback) ? [...new Set(addresses)].join(',') : '*';
+}
+
+/** The address of --replication-host, as a list of none or one. */
+export async function replicationAddresses(host: string | undefined): Promise<readonly string[]> {
+  if (host === undefined) return [];
+  const address = await addressOfHost(host, '--replication-host');
+  if (await isOwnAddress(address)) return [address];
+  throw refused(`${host} is not an address of this host, so no standby could replicate from it there`, [
+    'Correct --replication-host. "ip address" lists the addresses.',
+  ]);
+}
+
+export async function acceptsAtAll(addresses: readonly string[], port: number): Promise<boolean> {
+  return (await Promise.all(addresses.map((address) => accepts(address, port)))).every(Boolean);
 }
 
 /** A listener that stands in for a server which does not listen at this address yet. */

@@ -8,7 +8,7 @@ import { knownNodes } from '../../../process/known-nodes.js';
 import { messageOf } from '../../../text/error-text.js';
 import { refused } from '../clone/target.js';
 import {
-  accepts,
+  acceptsAtAll,
   addressOfHost,
   checkedNetwork,
   defaultHost,
@@ -17,6 +17,7 @@ import {
   isOwnAddress,
   listenAddressesFor,
   portInUse,
+  replicationAddresses,
   StandIn,
 } from './address.js';
 import { lackingSettings, type MasterFacts, readMasterFacts } from './init-facts.js';
@@ -77,7 +78,8 @@ interface ServerPart {
 
 interface Place {
   readonly host: string;
-  readonly address: string;
+  /** The address of `host`, and that of --replication-host. */
+  readonly addresses: readonly string[];
   readonly networks: readonly string[];
 }
 
@@ -205,7 +207,9 @@ async function placeOf(options: InitOptions, facts: MasterFacts | null): Promise
     throw wrongUsage(`the address ${address} is not in the network ${given.join(', ')}`, [
       'Correct --host or --network.',
     ]);
-  return { host, address, networks: given.length > 0 ? given : [defaultNetwork(address)] };
+  const addresses = [address, ...(await replicationAddresses(options.replicationHost))];
+  const uncovered = addresses.filter((one) => !given.some((network) => isInNetwork(one, network)));
+  return { host, addresses, networks: [...new Set([...given, ...uncovered.map(defaultNetwork)])] };
 }
 
 function programsOf(given: string | undefined): string {
@@ -219,16 +223,18 @@ function programsOf(given: string | undefined): string {
 async function newServerPart(
   options: InitOptions,
   request: NodeRequest,
-  { address }: Place,
+  { addresses }: Place,
   owner: ServerOwner,
   earlier: SettingValues,
 ): Promise<ServerPart> {
   if (options.dbname !== 'postgres') throw wrongUsage('-d: a new server has only the database postgres');
   const port = request.port ?? Number(earlier['port'] ?? 5432);
-  const listen = listenAddressesFor(address);
-  const standIn = await StandIn.at(listen, port);
-  if (standIn === null) throw portInUse(port);
-  await standIn.close();
+  const listen = listenAddressesFor(addresses);
+  for (const one of listen.split(',')) {
+    const standIn = await StandIn.at(one, port);
+    if (standIn === null) throw portInUse(port);
+    await standIn.close();
+  }
   const settings = {
     ...betterDefaults,
     ...replicationRoom,
@@ -246,7 +252,7 @@ async function newServerPart(
 async function runningPart(
   options: InitOptions,
   request: NodeRequest,
-  { address }: Place,
+  { addresses }: Place,
   facts: MasterFacts,
   dataDirectory: string,
 ): Promise<ServerPart> {
@@ -256,10 +262,12 @@ async function runningPart(
     throw wrongUsage(`--port ${request.port}: this server runs on port ${port}`, ['Leave out --port.']);
   const { wanted, ...lacking } = lackingSettings(facts);
   const needed: Record<string, string> = { ...lacking.needed };
-  if (!(await accepts(address, port))) {
-    const listen = listenAddressesFor(address);
+  if (!(await acceptsAtAll(addresses, port))) {
+    const listen = listenAddressesFor(addresses);
     needed['listen_addresses'] =
-      listen === '*' ? listen : [current('listen_addresses'), listen].filter(Boolean).join(',');
+      listen === '*'
+        ? listen
+        : [...new Set([...current('listen_addresses').split(','), ...addresses])].filter(Boolean).join(',');
   }
   const fixed = Object.keys(needed).filter((name) => facts.settings[name]?.source === 'command line');
   if (fixed.length > 0)

@@ -15,7 +15,13 @@ import { type InitOptions, type PreparedInit, prepareInit } from './init-prepara
 import { directoryAt, hbaFileOf, isRunning, refuseRestartWithoutConsent } from './local-server.js';
 import { backupEnding, blockIn, editFile, withBlock } from './marked-block.js';
 import { createServer } from './new-server.js';
-import { configurationStep, installSteps, register, workerSteps } from './node-steps.js';
+import {
+  configurationStep,
+  installSteps,
+  register,
+  replicationHostSteps,
+  workerSteps,
+} from './node-steps.js';
 import { scramVerifier, storePassword, workerRole } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
 import { writeSettings } from './server-settings.js';
@@ -87,7 +93,8 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   ];
 }
 
-function registrySteps(ready: PreparedInit, { name, dbname }: InitOptions): readonly Step[] {
+function registrySteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
+  const { name, dbname } = options;
   const { server, login, conninfo } = ready;
   const inSql = (work: (session: Session) => Promise<void>) => (): Promise<void> =>
     withSuperuser(directoryAt(server.dataDirectory), login, work);
@@ -101,6 +108,7 @@ function registrySteps(ready: PreparedInit, { name, dbname }: InitOptions): read
       text: `register ${name} as the master, at ${withKeywords(conninfo, { passfile: null })}`,
       run: inSql((session) => register(session, name, conninfo)),
     },
+    ...replicationHostSteps(options, (work) => inSql(work)()),
   ];
 }
 
@@ -146,4 +154,5 @@ function report({ server }: PreparedInit, options: InitOptions, joinLine: string
   );
   if (options.json === true) say(joinLine);
   else print(joinLine);
+  if (options.replicationHost !== undefined) say("Add --replication-host with that host's own address.");
 }

@@ -1,6 +1,7 @@
 /** `pgkeeper join`: checks everything and decides everything, before the first change. */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { isLoopback } from '../../../core/formats/conninfo-rules.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
@@ -21,7 +22,16 @@ import {
   refused,
   refuseFullDisk,
 } from '../clone/target.js';
-import { accepts, addressOfHost, isOwnAddress, listenAddressesFor, portInUse, StandIn } from './address.js';
+import {
+  accepts,
+  acceptsAtAll,
+  addressOfHost,
+  isOwnAddress,
+  listenAddressesFor,
+  portInUse,
+  replicationAddresses,
+  StandIn,
+} from './address.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './join-replica.js';
 import { differingFrom, lastValues, neededByWorkers, raisedLimits, sharedSettings } from './join-settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
@@ -81,7 +91,9 @@ async function decide(
   const { dataDirectory } = target;
   const request = nodeRequestOf(options);
   const found = new Refusals();
-  const origin = await cloneSource(source.session, null, null, found);
+  // The session stays at the master's registered address, because it shows this host's address on that network.
+  const copied = replicationConninfo({ ...source.master, conninfo: source.session.conninfo });
+  const origin = await cloneSource({ ...source.session, conninfo: copied }, null, null, found);
   found.complete({}, 'this join');
   const isOfCluster =
     target.systemIdentifier === origin.systemIdentifier && readUnfinished(dataDirectory) === null;
@@ -117,8 +129,18 @@ async function decide(
   const binDirectory = await found.gather(() =>
     programsFor(target, options.binDirectory ?? lastUsed, origin.major),
   );
-  const isListening = runs && (await accepts(address, port));
-  await found.gather(() => refuseUnreachable(source, conninfo, address, isListening));
+  const replicationHost = options.replicationHost ?? registered?.replicationHost;
+  const addresses = [address, ...(await replicationAddresses(replicationHost))];
+  const isListening = runs && (await acceptsAtAll(addresses, port));
+  for (const [i, one] of addresses.entries()) {
+    const there =
+      i === 0 || replicationHost === undefined
+        ? conninfo
+        : replicationConninfo({ conninfo, replicationHost });
+    const flag = i === 0 ? '--host' : '--replication-host';
+    const isOpen = runs && (await accepts(one, port));
+    await found.gather(() => refuseUnreachable(source, { conninfo: there, address: one, flag }, isOpen));
+  }
   const passfile = passfileOf(source, owner);
   if (passfile !== null)
     await found.gather(() =>
@@ -130,7 +152,7 @@ async function decide(
     );
 
   const own = {
-    ...(isListening && !copies ? {} : { listen_addresses: listenAddressesOf(address, target, copies) }),
+    ...(isListening && !copies ? {} : { listen_addresses: listenAddressesOf(addresses, target, copies) }),
     ...(copies ? { port: String(port) } : {}),
     ...request.settings,
     'pg_keeper.node_name': options.name,
@@ -177,10 +199,10 @@ function portOf(given: number | null, target: CloneTarget, copies: boolean): num
   return port;
 }
 
-function listenAddressesOf(address: string, target: CloneTarget, copies: boolean): string {
+function listenAddressesOf(addresses: readonly string[], target: CloneTarget, copies: boolean): string {
   const present = lastValue(target.entries, 'listen_addresses') ?? 'localhost';
-  if (copies || !isLoopback(address)) return listenAddressesFor(address);
-  return [...new Set([...present.split(','), address])].filter(Boolean).join(',');
+  if (copies || !addresses.every(isLoopback)) return listenAddressesFor(addresses);
+  return [...new Set([...present.split(','), ...addresses])].filter(Boolean).join(',');
 }
 
 function nameInUse(name: string, conninfo: string): Error {
@@ -263,11 +285,17 @@ async function refuseTakenName(name: string, { session }: JoinSource, copies: bo
     throw refused(`another standby streams as ${name} already`, ['Give this node another name with --name.']);
 }
 
+/** An address of this host, the conninfo that leads there, and the flag that gives it. */
+interface Endpoint {
+  readonly conninfo: string;
+  readonly address: string;
+  readonly flag: string;
+}
+
 /** Asks every running node to connect to this one. A stand-in listens there if the server does not yet. */
 async function refuseUnreachable(
   source: JoinSource,
-  conninfo: string,
-  address: string,
+  { conninfo, address, flag }: Endpoint,
   isListening: boolean,
 ): Promise<void> {
   const { host, port } = targetOf(conninfo);
@@ -291,7 +319,7 @@ async function refuseUnreachable(
       await session.client.end();
       if (!isReached)
         throw refused(`${node.name} cannot connect to this host at ${host}:${port}`, [
-          'Open that port in the firewall, or give the address that the other nodes can reach with --host.',
+          `Open that port in the firewall, or give the address that the other nodes can reach with ${flag}.`,
         ]);
     }
   } finally {

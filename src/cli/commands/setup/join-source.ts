@@ -22,6 +22,7 @@ export interface RegisteredNode {
   readonly name: string;
   readonly conninfo: string;
   readonly is_master: boolean;
+  readonly replicationHost?: string;
 }
 
 export interface RegisteredReplica extends RegisteredNode {
@@ -83,8 +84,11 @@ async function logIn(options: JoinOptions, stored: string | undefined): Promise<
   }
 }
 
-function registeredNodes(session: Session): Promise<readonly RegisteredNode[]> {
-  return registryRows(session, 'select name, conninfo, is_master from pgkeeper.node_info order by seqno');
+async function registeredNodes(session: Session): Promise<readonly RegisteredNode[]> {
+  const sql = `select name, conninfo, is_master, (select n ->> 'replicationHost' from pgkeeper.cluster_state c,
+    jsonb_array_elements(c.nodes) n where n ->> 'name' = name) as host from pgkeeper.node_info order by seqno`;
+  const rows = await registryRows<RegisteredNode & { readonly host: string | null }>(session, sql);
+  return rows.map(({ host, ...node }) => (host === null ? node : { ...node, replicationHost: host }));
 }
 
 export function registeredReplicas(session: Session): Promise<readonly RegisteredReplica[]> {

@@ -1,6 +1,7 @@
 /** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { holdNames } from '../../../core/model/types.js';
 import { targetOf } from '../../../postgres/connect.js';
@@ -34,7 +35,13 @@ import {
 } from './local-server.js';
 import { backupEnding, editFile } from './marked-block.js';
 import { makeDataDirectory } from './new-server.js';
-import { configurationStep, installSteps, register, workerSteps } from './node-steps.js';
+import {
+  configurationStep,
+  installSteps,
+  register,
+  replicationHostSteps,
+  workerSteps,
+} from './node-steps.js';
 import { storePassword } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
 import { settingsInBlock, writeSetFile, writeSettings } from './server-settings.js';
@@ -160,7 +167,7 @@ function configure(
   // A standby that cascaded has a slot only on its former upstream server.
   const slot = lastValue(ready.target.entries, 'primary_slot_name') ?? '';
   const hasForeignSlot = slot !== '' && (ready.replica !== null || !source.slots.includes(slot));
-  const upstream = withKeywords(source.master.conninfo, {
+  const upstream = withKeywords(replicationConninfo(source.master), {
     dbname: targetOf(source.master.conninfo).database,
     application_name: name,
   });
@@ -187,6 +194,7 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
       text: 'wait for its vote',
       run: () => onPresentMaster(source, (session) => untilItCounts(session, ready, name, outcome)),
     },
+    ...replicationHostSteps(options, (work) => onPresentMaster(source, work)),
   ];
 }
 

@@ -1,8 +1,9 @@
 /** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
 import type { Session } from '../../connection/session.js';
 import { call } from '../nodes.js';
+import { setReplicationHost } from '../replication-host.js';
 import { type LocalServer, reloadServer, restartServer, startServer } from './local-server.js';
-import type { SettingValues } from './options.js';
+import type { SettingValues, SetupOptions } from './options.js';
 import type { ServerOwner } from './owner.js';
 import type { Step } from './plan.js';
 import { makeSocketFolder } from './server-settings.js';
@@ -40,6 +41,17 @@ export function configurationStep(
     return startServer(server);
   };
   return { text: 'start the server', run };
+}
+
+/** `onMaster` runs its argument in a session on the master. */
+export function replicationHostSteps(
+  { name, replicationHost }: SetupOptions,
+  onMaster: (work: (session: Session) => Promise<void>) => Promise<void>,
+): readonly Step[] {
+  if (replicationHost === undefined) return [];
+  const run = (): Promise<void> =>
+    onMaster(async (session) => void (await setReplicationHost(session, name, replicationHost)));
+  return [{ text: `let standbys replicate from ${name} at ${replicationHost}`, run }];
 }
 
 /** Does nothing if an earlier run has registered the node. */

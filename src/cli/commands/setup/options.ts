@@ -8,6 +8,7 @@ export interface SetupOptions {
   readonly dataDirectory: string;
   readonly name: string;
   readonly host?: string;
+  readonly replicationHost?: string;
   readonly port?: string;
   readonly passwordFile?: string;
   /** True with -W, and false with -w. */
@@ -35,16 +36,22 @@ export function wrongUsage(message: string, hints: readonly string[] = []): Comm
   return new CommandFailure(exitCodes.usage, message, hints);
 }
 
+/** `what` names the flag or argument. */
+export function checkHost(what: string, host: string): void {
+  if (isIP(host) === 0 && !/^\w[\w.-]{0,252}$/.test(host))
+    throw wrongUsage(`${what} "${host}": give one IP address or host name`);
+  if (host === '0.0.0.0' || host === '::')
+    throw wrongUsage(`${what} ${host}: give the address at which the other nodes reach this one`);
+}
+
 export function nodeRequestOf(options: SetupOptions): NodeRequest {
   const { name, host, port, dataDirectory } = options;
   const problem = nodeNameProblem(name);
   if (problem !== null) throw wrongUsage(`--name "${name}" ${problem}`);
   if (dataDirectory === '' || /\p{Cc}/u.test(dataDirectory))
     throw wrongUsage('-D: give a directory whose name has no control characters');
-  if (host !== undefined && isIP(host) === 0 && !/^\w[\w.-]{0,252}$/.test(host))
-    throw wrongUsage(`--host "${host}": give one IP address or host name`);
-  if (host === '0.0.0.0' || host === '::')
-    throw wrongUsage(`--host ${host}: give the address at which the other nodes reach this one`);
+  if (host !== undefined) checkHost('--host', host);
+  if (options.replicationHost !== undefined) checkHost('--replication-host', options.replicationHost);
   if (port !== undefined && !(/^\d{1,5}$/.test(port) && Number(port) >= 1 && Number(port) <= 65_535))
     throw wrongUsage(`--port "${port}": give a number from 1 to 65535`);
   return {
