@@ -54,6 +54,7 @@ const rareFiles = [
   'archive',
   'archive-gap',
   'boot',
+  'clone-command',
   'from-patroni',
   'lags-and-history',
   'long-history',
@@ -62,8 +63,10 @@ const rareFiles = [
   'missing-wal',
   'operator-mistakes',
   'partitions',
+  'pgbackrest',
   'pgbouncer',
   'replica-commands',
+  'replication-host',
   'session-defaults',
   'tablespaces',
 ];

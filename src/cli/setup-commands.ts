@@ -71,6 +71,10 @@ function addJoin(program: Command, finish: Finish): void {
     .option('--replica', 'join as a replica, which never votes and is never promoted')
     .option('--upstream <name>', 'node or replica from which the replica streams (default: the master)')
     .option('--delay <duration>', 'let the replica replay each commit this much later, such as 1h')
+    .option(
+      '--clone-command <command>',
+      'shell command that restores a backup into %d (default: pg_keeper.clone_command)',
+    )
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .action(async (options) => {
       const { runJoin } = await import('./commands/setup/join.js');

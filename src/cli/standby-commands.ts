@@ -33,6 +33,10 @@ export function addClone(program: Command, finish: Finish): void {
         .preset(false)
         .argParser(slotOrNone),
     )
+    .option(
+      '--clone-command <command>',
+      'shell command that restores a backup into %d (default: pg_keeper.clone_command)',
+    )
     .option('--rate-limit <rate>', 'maximum transfer rate in kB/s, or in MB/s with the suffix M')
     .option('--force', 'replace an existing data directory; its contents are moved aside')
     .option('--remove-old', 'with --force: delete the old contents once the copy is complete')
@@ -64,6 +68,7 @@ const settingsOfRejoin = [
   'bin_directory',
   'start_command',
   'stop_command',
+  'clone_command',
   'lost_wal_limit',
 ] as const;
 

@@ -13,6 +13,7 @@ import { allowMasterAgain, type CleanStop, fencedMeanwhile, stopCleanly } from '
 import { changeConfiguration, tryToCreateFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
+import type { CloneCommand } from './copy/fill-options.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { setLostWalAside } from './copy/lost-wal.js';
 import { hasOtherWal } from './copy/other-wal.js';
@@ -47,6 +48,8 @@ export interface ServerControlOptions {
   /** Shell commands for servers that systemd or pg_ctlcluster manages; empty = pg_ctl. */
   readonly startCommand: () => string;
   readonly stopCommand: () => string;
+  /** clone_command, and the node name for its placeholder. */
+  readonly cloneCommand?: () => Pick<CloneCommand, 'text' | 'nodeName'>;
   /** How much of the WAL that rewinds and copies discard is set aside. */
   readonly lostWalLimitBytes?: () => number;
   /** For the log and the events table. */
@@ -86,7 +89,7 @@ export interface ServerControl {
    * before the copy exists.
    */
   prepareCopy(source: string, mayEmpty: boolean): Promise<void>;
-  /** Resolves with a remark on old data that could not be removed, or with ''. */
+  /** Resolves with remarks on the method and on old data that could not be removed, or with ''. */
   copy(source: string, mayEmpty: boolean): Promise<string>;
   /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
@@ -330,13 +333,20 @@ class LocalServerControl implements ServerControl {
   }
 
   async copy(source: string, mayEmpty: boolean): Promise<string> {
-    const { old, trouble } = await copyFrom({
+    const { how, old, trouble } = await copyFrom({
       ...this.#copyRequest(source, mayEmpty),
+      command: {
+        ...(this.#options.cloneCommand?.() ?? { text: '', nodeName: '' }),
+        environment: serverEnvironment(this.#data),
+        // A broken backup must not keep the node out of the cluster.
+        onFailure: (detail) => this.#options.onNote?.({ code: 'clone-command-failed', details: { detail } }),
+      },
       // The copy is on the source's history, even if the old data had diverged.
       finish: (folder) =>
         changeConfiguration(join(folder, 'postgresql.auto.conf'), { 'pg_keeper.diverged': null }),
     });
-    return trouble === undefined ? '' : `; the old data are still in ${old}: ${trouble}`;
+    const method = how === 'clone_command' ? '; made by clone_command' : '';
+    return trouble === undefined ? method : `${method}; the old data are still in ${old}: ${trouble}`;
   }
 
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null> {

@@ -143,6 +143,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     asyncCommand: read.text('async_command'),
     roleCommand: read.text('role_command'),
     eventCommand: read.text('event_command'),
+    cloneCommand: read.text('clone_command'),
     startCommand: read.text('start_command'),
     stopCommand: read.text('stop_command'),
     commandTimeoutMs: read.duration('command_timeout', 1),

@@ -17,7 +17,7 @@ export function misspeltLines(lines: readonly FileEntry[]): readonly string[] {
 
 /** A hook that runs pgkeeper passes these on. The last three belong to debugging and to the test suite. */
 const otherVariables =
-  /^PGKEEPER_(?:EVENT|NODE|(?:OLD|NEW)_MASTER|HOST|PORT|EPOCH|SENTENCE|SUBJECT|DEBUG|TEST_.*|FAULT.*)$/;
+  /^PGKEEPER_(?:EVENT|NODE|(?:OLD|NEW)_MASTER|HOST|PORT|EPOCH|SENTENCE|SUBJECT|SOURCE|DEBUG|TEST_.*|FAULT.*)$/;
 
 export function misspeltVariables(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((variable) => {

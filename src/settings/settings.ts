@@ -25,6 +25,7 @@ export interface Settings {
   readonly eventCommand: string;
   readonly startCommand: string;
   readonly stopCommand: string;
+  readonly cloneCommand: string;
   readonly commandTimeoutMs: number;
   readonly startupGraceMs: number;
   /** Conninfos of PgBouncer's admin consoles. May hold passwords. */
@@ -80,6 +81,7 @@ export type SettingName =
   | 'event_command'
   | 'start_command'
   | 'stop_command'
+  | 'clone_command'
   | 'command_timeout'
   | 'startup_grace'
   | 'pgbouncer'
@@ -213,6 +215,12 @@ export const definitions: readonly Definition[] = [
     fallback: '',
     value: 'COMMAND',
     meaning: 'shell command that stops the server (default pg_ctl)',
+  },
+  {
+    name: 'clone_command',
+    fallback: '',
+    value: 'COMMAND',
+    meaning: 'shell command that restores a backup into the empty directory %d (default pg_basebackup)',
   },
   {
     name: 'command_timeout',

@@ -173,6 +173,7 @@ class Daemon {
       binDirectory: () => this.#settings.binDirectory,
       startCommand: () => this.#settings.startCommand,
       stopCommand: () => this.#settings.stopCommand,
+      cloneCommand: () => ({ text: this.#settings.cloneCommand, nodeName }),
       lostWalLimitBytes: () => this.#settings.lostWalLimitBytes,
       onNote: (note) => emit({ kind: 'note', ...note }),
     });

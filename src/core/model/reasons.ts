@@ -90,6 +90,7 @@ export const reasons = {
   'wal-archived': 'archived {count} WAL segments that were still pending on this former master: {segments}',
   'archive-gap':
     'the WAL archive may lack {segments}: {why}; point-in-time recovery cannot cross a gap, so take a new base backup',
+  'clone-command-failed': '{detail}; copying the master directly instead',
   'rejoin-failed': 'rejoin failed: {detail}; retrying in {retryMs} ms',
   'sync-wish': 'synchronous_standby_names is configured as: {wish}',
   'sync-wish-unknown':
@@ -216,6 +217,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'master-behind',
   'cannot-connect',
   'archive-gap',
+  'clone-command-failed',
   'disk-full',
   'disk-stalled',
 ]);

@@ -13,6 +13,7 @@ import { targetOf } from '../../postgres/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { replaceFile } from '../configuration-change.js';
 import { removeStaleLocks } from '../start-traces.js';
+import { endCloneCommand } from './clone-command.js';
 import { askSource, tryStreaming } from './copy-source.js';
 import { fillCopy } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
@@ -89,7 +90,10 @@ export async function prepareCopy(request: CopyRequest): Promise<Preparation> {
   const source = await askSource(request);
   const [beside, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
   endOrphanedRewind(dataDirectory);
-  for (const folder of [beside, join(dataDirectory, insideCopy)]) endOrphans(folder);
+  for (const folder of [beside, join(dataDirectory, insideCopy)]) {
+    endOrphans(folder);
+    await endCloneCommand(folder);
+  }
   finishSwap(dataDirectory);
   refuseMountsInside(dataDirectory);
   // Half rewound or half copied data are useless, and may be removed to make room.

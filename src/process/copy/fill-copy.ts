@@ -1,13 +1,16 @@
 /**
- * Fills an empty folder with a base backup of a running server. Uses pg_basebackup if it is installed, and
- * otherwise the backup functions (backup-functions.ts). Gives up when the source stops answering.
+ * Fills an empty folder with a base backup of a running server. Uses clone_command if one is set, else
+ * pg_basebackup if it is installed, and otherwise the backup functions (backup-functions.ts). Gives up when the
+ * source stops answering.
  */
 
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { messageOf } from '../../text/error-text.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { copyThroughFunctions } from './backup-functions.js';
+import { fillByCommand } from './clone-command.js';
 import type { FillOptions } from './fill-options.js';
 import { whileAnswering } from './source-watch.js';
 
@@ -22,7 +25,15 @@ export function fillCopy(options: FillOptions, folder: string): Promise<string> 
 }
 
 async function fill(options: FillOptions, folder: string): Promise<string> {
-  const { source } = options;
+  const { source, command } = options;
+  if (command !== undefined && command.text.trim() !== '')
+    try {
+      await fillByCommand(options, command, folder);
+      return 'clone_command';
+    } catch (error) {
+      if (command.onFailure === undefined || options.signal?.aborted === true) throw error;
+      command.onFailure(messageOf(error));
+    }
   if (!hasBaseBackup(options.binDirectory)) {
     if (options.walDirectory !== undefined) symlinkSync(options.walDirectory, join(folder, 'pg_wal'));
     await copyThroughFunctions(source, folder, options);

@@ -1,11 +1,24 @@
-/** The options for copying a server into an empty folder, common to both methods. */
+/** The options for copying a server into an empty folder, common to all methods. */
 export interface CopyProgress {
   readonly doneBytes: number;
   /** An estimate; null while unknown. */
   readonly totalBytes: number | null;
 }
 
+/** pg_keeper.clone_command. */
+export interface CloneCommand {
+  readonly text: string;
+  readonly nodeName: string;
+  /** The server's own variables, which may hold the credentials of a backup tool. */
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly onStep?: (sentence: string) => void;
+  /** If given, a failure is reported here, and the source is then copied directly. */
+  readonly onFailure?: (detail: string) => void;
+}
+
 export interface FillOptions {
+  /** Takes the place of pg_basebackup, unless its text is blank. */
+  readonly command?: CloneCommand;
   readonly source: string;
   readonly binDirectory: string;
   readonly checkpoint?: 'fast' | 'spread';

@@ -17,6 +17,8 @@ export interface History {
 export interface SourceHistory extends History {
   readonly systemIdentifier: string;
   readonly position: Lsn;
+  /** The text of the history file of each timeline after the first. */
+  readonly files: ReadonlyMap<number, string>;
 }
 
 const boundMs = 10_000;
@@ -45,12 +47,22 @@ export async function sourceHistory(source: string): Promise<SourceHistory> {
       };
       const timeline = Number(row.timeline);
       const known = { systemIdentifier: row.systemid, timeline, position: parseLsn(row.xlogpos) };
-      if (timeline === 1) return { ...known, past: [] };
+      if (timeline === 1) return { ...known, past: [], files: new Map() };
       const found = await queryWithDeadline(client, `TIMELINE_HISTORY ${timeline}`, [], boundMs);
       const content = (found.rows[0] as { readonly content: unknown } | undefined)?.content;
-      return { ...known, past: parseHistory(String(content)) };
+      const text = String(content);
+      return { ...known, past: parseHistory(text), files: historyFilesOf(timeline, text) };
     },
   );
+}
+
+/** The history file of an ancestor consists of the lines before that ancestor's own. */
+function historyFilesOf(timeline: number, text: string): ReadonlyMap<number, string> {
+  const ancestors = [...text.matchAll(/^(\d+)\t/gm)].slice(1);
+  return new Map([
+    ...ancestors.map((line) => [Number(line[1]), text.slice(0, line.index)] as const),
+    [timeline, text],
+  ]);
 }
 
 /** The last common timeline, and where the first server left it. `end` is null if both are still on it. */

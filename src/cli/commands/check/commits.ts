@@ -46,7 +46,7 @@ function archiveFindings(facts: ServerFacts): readonly Finding[] {
       facts,
       'restore_command',
       'restore_command is set: at its start a standby follows the newest timeline in the archive, also that of a promotion that failed, and can drop commits it has confirmed (docs/backups.md)',
-      "where replication slots keep enough WAL: ALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf();",
+      "no node needs it: replication slots keep the WAL, and pg_keeper.clone_command reads the archive for a new copy\nALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf();",
     ),
   ];
 }

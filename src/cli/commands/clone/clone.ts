@@ -18,7 +18,7 @@ import type { CloneTarget } from './target.js';
 
 export async function runClone(options: CloneOptions): Promise<ExitCode> {
   const ready = await prepareClone(options);
-  const { target, source, name, plan, binDirectory } = ready;
+  const { target, source, name, plan, binDirectory, command } = ready;
   const keepsWal = options.register === true && options.slot === undefined;
   const kept = keepsWal ? await KeptWal.on(upstreamOf(source, null), target.dataDirectory) : null;
   try {
@@ -27,7 +27,7 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
     say(
       `copying ${host}:${port} (${formatBytes(source.bytes) ?? 'size unknown'}) to ${target.dataDirectory}`,
     );
-    const outcome = await copyStandby(source, target, { ...plan, name, binDirectory }, display);
+    const outcome = await copyStandby(source, target, { ...plan, name, binDirectory, command }, display);
     // Report the old data now, because starting the server may still fail.
     const old = keepOrRemove(outcome.old, options.removeOld === true);
     if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);

@@ -5,6 +5,7 @@ export interface CloneOptions {
   readonly name?: string;
   /** false with --no-slot. */
   readonly slot?: string | boolean;
+  readonly cloneCommand?: string;
   readonly rateLimit?: string;
   readonly force?: boolean;
   readonly removeOld?: boolean;

@@ -14,6 +14,7 @@ import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { Refusals } from '../../terminal/refusals.js';
 import { timeoutOf } from '../nodes.js';
+import { cloneCommandOf } from './clone-command.js';
 import { type CopyConfiguration, refuseDeafCopy, refuseLowLimits } from './limits.js';
 import { falseNameProblem, takenNameProblem } from './name.js';
 import type { CloneOptions } from './options.js';
@@ -42,6 +43,8 @@ export interface PreparedClone {
   readonly plan: Plan;
   readonly source: CloneSource;
   readonly binDirectory: string;
+  /** clone_command, or '' for pg_basebackup. */
+  readonly command: string;
 }
 
 export async function prepareClone(options: CloneOptions): Promise<PreparedClone> {
@@ -76,7 +79,9 @@ export async function prepareClone(options: CloneOptions): Promise<PreparedClone
         await findRegistrationTrouble({ session, source, name, options }, found);
       }
     }
-    const ready = found.complete({ target, name, plan, source, binDirectory }, 'this copy');
+    const command =
+      source === null ? null : await found.gather(() => cloneCommandOf(options, target, source));
+    const ready = found.complete({ target, name, plan, source, binDirectory, command }, 'this copy');
     for (const note of notes) say(note);
     return ready;
   } finally {

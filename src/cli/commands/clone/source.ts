@@ -30,6 +30,8 @@ export interface CloneSource {
   readonly listening: SourceSetting<string>;
   /** This host's address as the source sees it. Null over a Unix socket. */
   readonly ownAddress: string | null;
+  /** Its pg_keeper.clone_command, or ''. */
+  readonly cloneCommand: string;
 }
 
 /**
@@ -85,6 +87,7 @@ interface Facts {
   readonly limits: readonly Limit[];
   readonly listening: SourceSetting<string>;
   readonly own_address: string | null;
+  readonly clone_command: string;
 }
 
 const factsSql = `
@@ -106,6 +109,7 @@ select current_setting('server_version_num')::int as version,
   (select json_build_object('name', s.name, 'value', s.setting, 'initial', s.boot_val,
       'copied', coalesce(s.sourcefile like '%/postgresql.auto.conf', false))
     from pg_settings s where s.name = 'listen_addresses') as listening,
+  coalesce(current_setting('pg_keeper.clone_command', true), '') as clone_command,
   host(inet_client_addr()) as own_address`;
 
 const boundMs = 10_000;
@@ -157,6 +161,7 @@ export async function cloneSource(
     limits: facts.limits,
     listening: facts.listening,
     ownAddress: facts.own_address,
+    cloneCommand: facts.clone_command,
   };
 }
 

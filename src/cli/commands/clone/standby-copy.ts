@@ -6,7 +6,7 @@ import { shortRetryInterval } from '../../../postgres/observation.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { type CopyOutcome, copyFrom } from '../../../process/copy/base-copy.js';
-import { withoutRecoveryTarget } from '../../../process/start-configuration.js';
+import { serverEnvironment, withoutRecoveryTarget } from '../../../process/start-configuration.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import type { CopyDisplay } from './copy-display.js';
@@ -24,6 +24,8 @@ import type { CloneTarget } from './target.js';
 export interface CopyPlan extends Plan {
   readonly name: string;
   readonly binDirectory: string;
+  /** clone_command, or '' for pg_basebackup. */
+  readonly command: string;
   /** Makes further changes to the complete copy, before it is moved into place. */
   readonly configure?: (folder: string) => void;
 }
@@ -43,6 +45,14 @@ export async function copyStandby(
       source: source.conninfo,
       dataDirectory: target.dataDirectory,
       binDirectory: plan.binDirectory,
+      command: {
+        text: plan.command,
+        nodeName: plan.name,
+        environment: serverEnvironment(
+          target.configFile === null ? target.dataDirectory : dirname(target.configFile),
+        ),
+        onStep: say,
+      },
       checkpoint: plan.checkpoint,
       tablespaces: plan.tablespaces,
       ...(plan.rateLimit === null ? {} : { rateLimit: plan.rateLimit }),
@@ -65,6 +75,9 @@ export async function copyStandby(
         : String(error);
     throw new CommandFailure(exitCodes.failed, `the copy failed: ${what}`, [
       'The partial copy was removed. Run the same command again.',
+      ...(plan.command === ''
+        ? []
+        : ["To copy the running server instead of a backup, add --clone-command ''."]),
     ]);
   } finally {
     display.end();

@@ -219,6 +219,7 @@ function controlOf(settings: Settings, dataDirectory: string, onNote: (note: Not
     binDirectory: () => settings.binDirectory,
     startCommand: () => settings.startCommand,
     stopCommand: () => settings.stopCommand,
+    cloneCommand: () => ({ text: settings.cloneCommand, nodeName: settings.nodeName }),
     lostWalLimitBytes: () => settings.lostWalLimitBytes,
   });
 }

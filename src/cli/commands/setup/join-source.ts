@@ -16,6 +16,7 @@ export interface JoinOptions extends SetupOptions {
   readonly replica?: boolean;
   readonly upstream?: string;
   readonly delay?: string;
+  readonly cloneCommand?: string;
 }
 
 export interface RegisteredNode {

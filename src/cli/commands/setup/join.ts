@@ -15,6 +15,7 @@ import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
+import { cloneCommandOf } from '../clone/clone-command.js';
 import { CopyDisplay } from '../clone/copy-display.js';
 import { KeptWal } from '../clone/kept-wal.js';
 import { copyStandby } from '../clone/standby-copy.js';
@@ -101,9 +102,10 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
       run: () => storePassword(owner, passfile, source.role, password),
     });
   const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings and the rules of its pg_hba.conf`;
+  const method = cloneCommandOf(options, ready.target, origin) === '' ? '' : ' with clone_command';
   if (copies)
     steps.push({
-      text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'}), and take over ${configuration}`,
+      text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'})${method}, and take over ${configuration}`,
       run: () => copy(ready, options, outcome),
     });
   else
@@ -144,7 +146,13 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
   const { name } = options;
   // The old configuration of a replaced node is not kept: the plan was made for the master's.
   const place = { ...target, systemIdentifier: null };
-  const request = { ...plan, name, binDirectory: server.binDirectory, configure: configureCopy };
+  const request = {
+    ...plan,
+    name,
+    binDirectory: server.binDirectory,
+    command: cloneCommandOf(options, target, origin),
+    configure: configureCopy,
+  };
   const { old } = await copyStandby(origin, place, request, new CopyDisplay());
   if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
   releaseDataDirectory(dataDirectory);
