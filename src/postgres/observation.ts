@@ -1,5 +1,6 @@
 /** The statement that polls a server, and the conversion of its result to an Observation. */
 
+import { onlyForCopies } from '../core/formats/restore-command.js';
 import { withReplicationHosts } from '../core/detection/replication-host.js';
 import { parseLsn } from '../core/formats/lsn.js';
 import { cutMark } from '../core/formats/worker-names.js';
@@ -104,7 +105,7 @@ select set_config('application_name', $1, false),
     and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', 'BufferPin') or wait_event like 'RecoveryConflict%'
       or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
-  current_setting('restore_command') <> '' as reads_archive,
+  current_setting('restore_command') <> '' and not starts_with(current_setting('restore_command'), '${onlyForCopies}') as reads_archive,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
   current_setting('primary_conninfo') as primary_conninfo,
   current_setting('synchronous_standby_names') as names,

@@ -166,7 +166,8 @@ class TemporaryServer {
     this.#result = runProgram(join(replay.binDirectory, 'postgres'), args, {
       deadlineMs: null,
       asOwnerOf: folder,
-      environment: { ...replay.environment, ...access },
+      // A guarded restore_command tests this variable (restore-command.ts).
+      environment: { ...replay.environment, ...access, PGKEEPER_EVENT: 'clone' },
       signal: this.#kill.signal,
       onOutput: (text) => this.#read(text),
     }).then((result) => {

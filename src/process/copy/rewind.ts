@@ -6,6 +6,7 @@ import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
+import { readsArchive } from '../../core/formats/restore-command.js';
 import { targetOf } from '../../postgres/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { configuredArchive } from '../archive/archive-command.js';
@@ -249,7 +250,7 @@ function restoreCommand(dataDirectory: string): Archive | null {
   const directory = readDataDirectory(dataDirectory);
   if (typeof directory === 'string') return null;
   const command = lastValue(directory.contents.entries, 'restore_command') ?? '';
-  return command === '' ? null : directory;
+  return readsArchive(command) ? directory : null;
 }
 
 /**

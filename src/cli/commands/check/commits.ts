@@ -3,6 +3,7 @@
  * let commits bypass the commit hold.
  */
 
+import { readsArchive } from '../../../core/formats/restore-command.js';
 import { type Finding, finding } from '../../cluster/finding.js';
 import { type ServerFacts, settingOf } from './facts.js';
 
@@ -39,7 +40,7 @@ function waitFindings(facts: ServerFacts): readonly Finding[] {
 
 /** See P41 in docs/internals/postgresql.md. The command itself is not shown: it may hold a secret. */
 function archiveFindings(facts: ServerFacts): readonly Finding[] {
-  if (settingOf(facts, 'restore_command') === '') return [];
+  if (!readsArchive(settingOf(facts, 'restore_command') ?? '')) return [];
   return [
     finding(
       'warning',
