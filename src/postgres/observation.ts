@@ -1,8 +1,8 @@
 /** The statement that polls a server, and the conversion of its result to an Observation. */
 
-import { onlyForCopies } from '../core/formats/restore-command.js';
 import { withReplicationHosts } from '../core/detection/replication-host.js';
 import { parseLsn } from '../core/formats/lsn.js';
+import { onlyForCopies } from '../core/formats/restore-command.js';
 import { cutMark } from '../core/formats/worker-names.js';
 import { ballotOf } from '../core/history/ballot.js';
 import {

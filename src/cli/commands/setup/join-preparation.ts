@@ -68,6 +68,8 @@ export interface PreparedJoin {
 
 export async function prepareJoin(options: JoinOptions): Promise<PreparedJoin> {
   nodeRequestOf(options);
+  if (options.replica === true && options.replicationHost !== undefined)
+    throw wrongUsage('--replication-host is for nodes; a replica has one address', ['Give it with --host.']);
   delayOf(options);
   const owner = ownerFor(resolve(options.dataDirectory));
   const target = cloneTarget(options.dataDirectory);
