@@ -236,6 +236,7 @@ test('a node keeps its replication credentials while it has no upstream', () => 
   const back = followConninfo(voter('n2'), fencedConninfo(promoted), voter('n3'), ballotText(9));
   assert.deepEqual(keywords(back), {
     ...own,
+    dbname: 'd',
     host: 'n3',
     port: '5432',
     application_name: 'n2',
