@@ -92,6 +92,9 @@ begin
     'grant execute on function pg_catalog.pg_reload_conf() to %1$s',
     'grant execute on function pg_catalog.pg_wal_replay_pause(), pg_catalog.pg_wal_replay_resume() to %1$s',
     'grant alter system on parameter synchronous_standby_names, primary_conninfo, primary_slot_name, wal_retrieve_retry_interval to %1$s',
+    -- keep logical slots ready for a failover
+    case when version >= 160000 then 'grant execute on function pg_catalog.pg_log_standby_snapshot() to %1$s' end,
+    case when version >= 170000 then 'grant alter system on parameter synchronized_standby_slots to %1$s' end,
     -- unfence a former master that has rejoined
     'grant alter system on parameter pg_keeper.fenced to %1$s',
     -- keep a conninfo out of the log when a function that is called with it fails

@@ -57,6 +57,7 @@ const rareFiles = [
   'clone-command',
   'from-patroni',
   'lags-and-history',
+  'logical-slots',
   'long-history',
   'major-upgrade',
   'master-history',

@@ -17,6 +17,7 @@ import {
 import { messageOf } from '../text/error-text.js';
 import { queryWithDeadline } from './connect.js';
 import type { KeptSession } from './kept-session.js';
+import { usesLogicalSlotsSql } from './logical-slots.js';
 import { wholeConninfo } from './node-address.js';
 import { lostSlot } from './observation.js';
 
@@ -24,11 +25,13 @@ export interface SlotReport {
   readonly done: readonly SlotAction[];
   /** Messages for the log. */
   readonly failures: readonly string[];
+  /** This server or its master has logical slots, or is set up for them. */
+  readonly usesLogical?: boolean;
 }
 
 const pollSql = `
 select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
-  to_regclass('pgkeeper.node_info') is not null as installed,
+  to_regclass('pgkeeper.node_info') is not null as installed, ${usesLogicalSlotsSql} as uses_logical,
   current_setting('primary_slot_name') as streams_by, current_setting('primary_conninfo') as follows,
   exists (select from pg_stat_wal_receiver
     where status = 'streaming' and coalesce(slot_name, '') = current_setting('primary_slot_name')) as receives,
@@ -44,6 +47,7 @@ interface PollRow {
   readonly in_recovery: boolean;
   readonly redo: string;
   readonly installed: boolean;
+  readonly uses_logical: boolean;
   readonly streams_by: string;
   readonly follows: string;
   readonly receives: boolean;
@@ -101,7 +105,7 @@ export async function reconcileSlots(
       if (code === undefined) break;
     }
   }
-  return { done, failures };
+  return { done, failures, usesLogical: own.usesLogical === true || poll?.usesLogical === true };
 }
 
 /** For a log. */
@@ -134,6 +138,7 @@ async function registeredNodes(client: pg.Client, deadlineMs: number): Promise<r
 function slotPollOf(row: PollRow): SlotPoll {
   return {
     inRecovery: row.in_recovery,
+    usesLogical: row.uses_logical,
     slots: (row.slots ?? []).map((slot) => ({
       ...slot,
       restart: slot.restart === null ? null : parseLsn(slot.restart),

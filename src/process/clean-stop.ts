@@ -11,13 +11,18 @@ import { createFile, replaceFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { forgetHandover, handoverMarkerOf } from './fence-files.js';
-import { endAllProcesses, endWalSenders, serverProcesses } from './processes.js';
+import { endAllProcesses, endLogicalWalSenders, endWalSenders, serverProcesses } from './processes.js';
 
 const archivePollBoundMs = 5000;
 const archiveBoundMs = 60_000;
 /** A silent client that connected during the stop would keep the postmaster up for authentication_timeout. */
 const lastProcessBoundMs = 1000;
 const endBoundMs = 10_000;
+/**
+ * The shutdown checkpoint waits until every logical consumer has confirmed all WAL, which some never do. After
+ * this time their walsenders are terminated. The consumers get the rest from the next master.
+ */
+const consumerBoundMs = 300;
 /** pg_ctl polls only ten times a second, which would lengthen the outage. */
 const pollMs = 3;
 
@@ -97,6 +102,7 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
   const until = performance.now() + deadlineMs;
   const command = byCommand?.();
   const isAlive = command === undefined ? interrupt(dataDirectory) : underCommand(dataDirectory, command);
+  let consumersEndAt = performance.now() + consumerBoundMs;
   for (;;) {
     const alive = isAlive();
     const end = writtenEnd(dataDirectory);
@@ -112,6 +118,10 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
         `the server exited without a clean shutdown (pg_control state "${readControlFile(dataDirectory).state}")`,
       );
     if (performance.now() > until) throw new Error(`the server did not stop within ${deadlineMs} ms`);
+    if (performance.now() > consumersEndAt) {
+      endLogicalWalSenders(dataDirectory);
+      consumersEndAt = performance.now() + consumerBoundMs;
+    }
     await delay(pollMs);
   }
 }

@@ -212,6 +212,11 @@ export function endWalSenders(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bwalsender\b/);
 }
 
+/** The title of a logical walsender has a database between its user and its client address. */
+export function endLogicalWalSenders(dataDirectory: string): void {
+  endThose(dataDirectory, /^postgres: .*\bwalsender \S+ \S.* \S+ START_REPLICATION\b/);
+}
+
 function endThose(dataDirectory: string, titles: RegExp): void {
   for (const { pid, title } of serverProcesses(dataDirectory)) if (titles.test(title)) kill(pid, 'SIGTERM');
 }

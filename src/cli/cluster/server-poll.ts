@@ -63,6 +63,7 @@ export interface Answered {
   readonly diskNotices?: readonly string[];
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
+  readonly hasLogicalSlots?: boolean;
   /** sync_state of pg_stat_replication, by application_name. */
   readonly syncStates?: ReadonlyMap<string, string | null>;
 }
@@ -75,6 +76,7 @@ select current_setting('server_version_num')::int as server_version,
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
+  exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
@@ -102,6 +104,7 @@ interface DetailsRow {
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
   readonly pending_restart: readonly string[];
+  readonly has_logical_slots: boolean;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
   readonly disk_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
@@ -189,6 +192,7 @@ async function readDetails(
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
     pendingRestart: details.pending_restart,
+    hasLogicalSlots: details.has_logical_slots,
     diskNotices: details.disk_notices ?? [],
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };

@@ -5,6 +5,7 @@
 
 import type { Finding } from '../cluster/finding.js';
 import { type Forecast, forecastOf, outageLines } from '../cluster/forecast.js';
+import { pollLogical, slotRisks } from '../cluster/logical-findings.js';
 import { pollFromAnywhere, sayNotes } from '../cluster/server-down.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
@@ -22,7 +23,9 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
     throw new CommandFailure(exitCodes.failed, 'no node is registered, so there is nothing to promote', [
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
-  const forecast = withRefusals(forecastOf(cluster), await followingFindings(cluster, null));
+  const election = withRefusals(forecastOf(cluster), await followingFindings(cluster, null));
+  const risks = slotRisks(await pollLogical(cluster), election.would_promote);
+  const forecast = { ...election, warnings: [...election.warnings, ...risks.map(({ text }) => text)] };
   if (options.json === true) printJson(forecast);
   else print(linesOf(forecast).join('\n'));
   return notes.length === 0 ? exitCodes.done : exitCodes.cannotConnect;

@@ -22,6 +22,7 @@ import type { WorkerView } from '../../worker/worker.js';
 import { programVersion } from '../terminal/version.js';
 import { ArchiveUpkeep } from './archive-upkeep.js';
 import { LagSampler } from './lag-sampler.js';
+import { LogicalUpkeep } from './logical-upkeep.js';
 import { RequestPoller } from './request-poller.js';
 import { SettingsUpkeep } from './settings-upkeep.js';
 
@@ -54,6 +55,7 @@ export class WorkerUpkeep {
   readonly #session = new KeptSession('pgkeeper upkeep');
   readonly #sessionOnMaster = new KeptSession('pgkeeper upkeep');
   readonly #archive: ArchiveUpkeep;
+  readonly #logical: LogicalUpkeep;
   /** It has its own timer, and borrows the session on the local server. */
   readonly #lagSampler: LagSampler;
   readonly #requests: RequestPoller;
@@ -78,6 +80,7 @@ export class WorkerUpkeep {
   constructor(options: WorkerUpkeepOptions) {
     this.#options = options;
     this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
+    this.#logical = new LogicalUpkeep({ ...options, mayRun: () => isCalm(this.#view) });
     this.#clusterSettings = new SettingsUpkeep({
       ...options,
       mayRun: () => isCalm(this.#view) && this.#view.nodes > 0,
@@ -117,6 +120,7 @@ export class WorkerUpkeep {
     this.#timer = null;
     this.#lagSampler.stop();
     this.#clusterSettings.stop();
+    this.#logical.stop();
     this.#archive.interrupt();
     this.#endSessions();
   }
@@ -148,6 +152,7 @@ export class WorkerUpkeep {
       if (view.state.startsWith('master:')) this.#session.end();
     }
     if (!isCalm(view)) this.#archive.interrupt();
+    if (!isCalm(view)) this.#logical.interrupt();
     if (view.nodes !== before.nodes || isCalm(view) !== isCalm(before)) this.soon();
   }
 
@@ -178,7 +183,9 @@ export class WorkerUpkeep {
       const isEverywhere = this.#options.slotIsEverywhere();
       const isLeftAlone = this.#view.state === 'maintenance';
       const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
-      this.#saySlots(await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed));
+      const slots = await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed);
+      this.#saySlots(slots);
+      if (slots.usesLogical === true && this.#timer !== null) this.#logical.wake();
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
     void this.#run(work);

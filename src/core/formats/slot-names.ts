@@ -26,6 +26,11 @@ export function isManagedSlot(name: string): boolean {
   return name.startsWith(slotPrefix);
 }
 
+/** The temporary slot from which a standby makes its copy of a logical slot. */
+export function draftNameOf(slot: string): string {
+  return `pgkeeper_draft_${slot.slice(0, 39)}_${hashOf(slot)}`;
+}
+
 /** FNV-1a, 32 bit, as 8 hexadecimal digits. */
 function hashOf(text: string): string {
   let hash = 0x811c9dc5;

@@ -91,6 +91,10 @@ export const reasons = {
   'archive-gap':
     'the WAL archive may lack {segments}: {why}; point-in-time recovery cannot cross a gap, so take a new base backup',
   'clone-command-failed': '{detail}; copying the master directly instead',
+  'logical-slot-lost':
+    'the logical slot {slot} of database {database} did not survive the change of master from {master}; create it again and resynchronize its consumer',
+  'logical-slot-left':
+    'this standby still has logical slots that master {master} lacks: {slots}; they keep WAL until you drop them',
   'rejoin-failed': 'rejoin failed: {detail}; retrying in {retryMs} ms',
   'sync-wish': 'synchronous_standby_names is configured as: {wish}',
   'sync-wish-unknown':
@@ -218,6 +222,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'cannot-connect',
   'archive-gap',
   'clone-command-failed',
+  'logical-slot-lost',
+  'logical-slot-left',
   'disk-full',
   'disk-stalled',
 ]);

@@ -23,6 +23,8 @@ export interface Slot {
 
 export interface SlotPoll {
   readonly inRecovery: boolean;
+  /** The server has logical slots, or is set up for them. */
+  readonly usesLogical?: boolean;
   /** Only pgkeeper's slots. */
   readonly slots: readonly Slot[];
   /** The flush position of each node that streams from this server, by name. */

@@ -19,7 +19,7 @@ const managed = words(`primary_conninfo primary_slot_name wal_retrieve_retry_int
 
 /** These may be the same on every node, but a difference is no surprise. */
 const oftenPerNode =
-  /^(ssl_.*_(file|dir)|ssl_passphrase_command|krb_server_keyfile|log_directory|log_filename|syslog_ident|event_source|unix_socket_group|dynamic_library_path|extension_control_path)$/;
+  /^(ssl_.*_(file|dir)|ssl_passphrase_command|krb_server_keyfile|log_directory|log_filename|syslog_ident|event_source|unix_socket_group|dynamic_library_path|extension_control_path|synchronized_standby_slots)$/;
 
 const perSession = words(
   'transaction_isolation transaction_read_only transaction_deferrable application_name',

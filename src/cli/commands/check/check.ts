@@ -5,6 +5,7 @@ import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../se
 import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
 import { diskFindings } from '../../cluster/disk-findings.js';
 import { about, type Finding } from '../../cluster/finding.js';
+import { logicalFindings, pollLogical } from '../../cluster/logical-findings.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import { connect, type Session } from '../../connection/session.js';
 import { grantsHint, sqlFailure } from '../../connection/sql-failure.js';
@@ -77,6 +78,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
     ...(cluster === null ? [] : diskFindings(cluster)),
+    ...(cluster === null ? [] : logicalFindings(await pollLogical(cluster))),
     ...(postmaster === null || settings.dataDirectory === null
       ? []
       : await fileFindings(ownName, settings.dataDirectory)),

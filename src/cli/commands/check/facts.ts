@@ -44,6 +44,8 @@ export interface ServerSlot {
   readonly lost: boolean;
   /** An unused logical slot on a standby, which PostgreSQL does not synchronize with the master. */
   readonly stranded?: boolean;
+  /** Null before PostgreSQL 17. */
+  readonly failover?: boolean | null;
 }
 
 export interface ServerFacts {
@@ -123,7 +125,7 @@ const settingNames = [
 ] as const;
 
 /** The column `synced` exists from PostgreSQL 17 on. */
-const strandedSlot = `(pg_is_in_recovery() and slot_type = 'logical' and not active and (to_jsonb(s) ->> 'synced') is distinct from 'true')`;
+const strandedSlot = `(pg_is_in_recovery() and slot_type = 'logical' and not active and not temporary and (to_jsonb(s) ->> 'synced') is distinct from 'true')`;
 
 const factsSql = `
 select current_setting('server_version') as version, current_setting('server_version_num')::int as version_num,
@@ -139,7 +141,7 @@ select current_setting('server_version') as version, current_setting('server_ver
   (select json_build_object('status', w.status, 'host', w.sender_host, 'port', w.sender_port, 'conninfo', w.conninfo)
    from pg_stat_wal_receiver w) as receiver,
   (select json_agg(json_build_object('name', application_name, 'state', state)) from pg_stat_replication) as streaming,
-  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'stranded', ${strandedSlot}))
+  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'stranded', ${strandedSlot}, 'failover', to_jsonb(s) -> 'failover'))
    from pg_replication_slots s where not temporary) as slots,
   case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end as replay_paused,
   current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int

@@ -62,5 +62,9 @@ export const missingRightsSql = `select v.missing from (
     from pg_proc p join pg_namespace n on n.oid = p.pronamespace where n.nspname = 'pgkeeper'
   union all select 'EXECUTE on ' || f.name, has_function_privilege('pg_catalog.' || f.name, 'execute') from unnest(${serverFunctions}) as f(name)
   union all select w.kind || ' on parameter ' || w.name, has_parameter_privilege(w.name, w.kind) from ${parameterRights} as w(name, kind)
+  union all select 'EXECUTE on pg_log_standby_snapshot()', has_function_privilege(p.oid, 'execute') from pg_proc p
+    where p.proname = 'pg_log_standby_snapshot' and p.pronamespace = 'pg_catalog'::regnamespace
+  union all select 'ALTER SYSTEM on parameter ' || s.name, has_parameter_privilege(s.name, 'ALTER SYSTEM') from pg_settings s
+    where s.name = 'synchronized_standby_slots'
   union all select 'SELECT on ' || f.name, has_table_privilege('pg_catalog.' || f.name, 'select') from unnest(array['pg_file_settings', 'pg_hba_file_rules']) as f(name)
 ) as v(missing, has) where not v.has`;

@@ -16,7 +16,10 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     const poll = answered(node);
     const server = facts.find((one) => one.name === node.voter.name);
     if (poll === null || server === undefined || names.length < 2) return [];
-    const stranded = strandedFindings(server);
+    const stranded = strandedFindings(
+      server,
+      facts.find(({ inRecovery }) => !inRecovery),
+    );
     // Invalid settings are reported elsewhere.
     if (settingsOfNode(poll, server.name).settings?.manageSlots === false)
       return [...stranded, ...slotlessFindings(cluster, server)];
@@ -33,11 +36,14 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
 
 /**
  * Finds logical slots left over on a former master. Such a slot never advances, so it retains WAL. Through
- * hot_standby_feedback it also retains dead catalog rows on the master.
+ * hot_standby_feedback it also retains dead catalog rows on the master. A slot that the master has too is the
+ * worker's business: it advances or drops it.
  */
-function strandedFindings(server: ServerFacts): readonly Finding[] {
+function strandedFindings(server: ServerFacts, master: ServerFacts | undefined): readonly Finding[] {
+  const isLookedAfter = (name: string) =>
+    master?.slots.some((slot) => slot.name === name && slot.failover !== false) === true;
   return server.slots
-    .filter(({ stranded }) => stranded === true)
+    .filter(({ stranded, name }) => stranded === true && !isLookedAfter(name))
     .map(({ name }) =>
       about(
         'warning',

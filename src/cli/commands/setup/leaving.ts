@@ -1,10 +1,12 @@
 /** `pgkeeper uninstall`: takes a node out of its cluster, and gives replication back to the operator. */
+
 import { leadsNowhere } from '../../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { slotPrefix } from '../../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { configuredStandbyNamesSql } from '../../../postgres/file-settings.js';
+import { resetAwaitedSlots } from '../../../postgres/logical-slots.js';
 import { migrateDown } from '../../../postgres/migrations.js';
 import { installedSchema } from '../../../postgres/schema-version.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
@@ -227,6 +229,7 @@ export async function resetReplication(
     ...(isStandby ? [] : ['primary_conninfo']),
   ])
     await client.query(`alter system reset ${name}`);
+  await resetAwaitedSlots(client, timeoutMs);
   await client.query('select pg_reload_conf()');
   const ours = 'from pg_replication_slots where starts_with(slot_name::text, $1)';
   await waitUntil("no standby uses a slot of pgkeeper's", timeoutMs, async () => {

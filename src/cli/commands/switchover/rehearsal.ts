@@ -14,6 +14,7 @@ import {
   pollCluster,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
+import { pollLogical, slotRisks } from '../../cluster/logical-findings.js';
 import { isRefusal, onMaster } from '../../cluster/on-master.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import type { ConnectionOptions } from '../../connection/connection-options.js';
@@ -64,10 +65,12 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
     would_be_done: judged.would_be_done && pools.every(({ ok }) => ok),
     checks: [...judged.checks, ...pools.map((poll) => ({ ...poll, node: null }))],
   };
-  if (options.json === true) printJson(result);
+  const warnings = slotRisks(await pollLogical(cluster), result.target).map(({ text }) => text);
+  if (options.json === true) printJson({ ...result, ...(warnings.length === 0 ? {} : { warnings }) });
   else {
     for (const { node, ok, text } of result.checks)
       print(`${ok ? 'ok  ' : 'NOT '} ${node === null ? '' : `[${node}] `}${text}`);
+    for (const warning of warnings) print(`warning: ${warning}`);
     print(result.would_be_done ? `would hand over to ${result.target}` : 'would be refused');
   }
   return result.would_be_done ? exitCodes.done : exitCodes.refused;

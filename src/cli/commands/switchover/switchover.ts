@@ -17,6 +17,7 @@ import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-co
 import { printJson, say } from '../../terminal/output.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
+import { warnOfLostSlots } from './logical-slots.js';
 import { rehearse, type SwitchoverOptions } from './rehearsal.js';
 
 export interface RequestRow {
@@ -49,7 +50,9 @@ export async function runSwitchover(
   if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
   if (options.dryRun === true) return rehearse(target, options);
   const until = performance.now() + timeout.ms;
-  const { id, nodes, master } = await onMaster(conninfoOf(options), async ({ client, conninfo }) => {
+  const { id, nodes, master, warnings } = await onMaster(conninfoOf(options), async (session) => {
+    const { client, conninfo } = session;
+    const warnings = await warnOfLostSlots(session, target, timeout.ms);
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
@@ -58,7 +61,7 @@ export async function runSwitchover(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',
       );
       const whole = nodes.map((node) => ({ ...node, conninfo: wholeConninfo(node.conninfo) }));
-      return { id: Number((asked as { id: string }).id), nodes: whole, master: conninfo };
+      return { id: Number((asked as { id: string }).id), nodes: whole, master: conninfo, warnings };
     } catch (error) {
       const registry =
         (await pollAsked({ client, conninfo }).catch(() => null))?.observation.registry ?? null;
@@ -70,9 +73,13 @@ export async function runSwitchover(
   const stopTelling = tellIfInterrupted(id);
   say(`request ${id}: switchover to ${target ?? 'the best node'}`);
   const others = nodes.map(({ conninfo }) => conninfo);
-  const request = await untilFinished([...new Set([master, conninfoOf(options), ...others])], id, timeout.ms);
+  const request = await untilFinished(
+    [...new Set([master, conninfoOf(options), ...others])],
+    id,
+    until - performance.now(),
+  );
   stopTelling();
-  return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until);
+  return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until, warnings);
 }
 
 /** On Ctrl-C, says that the request keeps running, and then lets the signal end the process. */
@@ -148,6 +155,7 @@ async function finish(
   options: SwitchoverOptions,
   former: FormerMaster | null,
   until: number,
+  warnings: readonly string[],
 ): Promise<ExitCode> {
   if (request === null) {
     throw new CommandFailure(exitCodes.timeout, `request ${id} is not finished after ${options.timeout}`, [
@@ -160,7 +168,14 @@ async function finish(
   if (done) say(reason);
   const former_master = done && former !== null ? await waitFor(former, until) : null;
   if (options.json === true)
-    printJson({ request: id, target, state, reason, ...(former_master === null ? {} : { former_master }) });
+    printJson({
+      request: id,
+      target,
+      state,
+      reason,
+      ...(former_master === null ? {} : { former_master }),
+      ...(warnings.length === 0 ? {} : { warnings }),
+    });
   if (done) return exitCodes.done;
   const code =
     state === 'refused' ? exitCodes.refused : state === 'timed-out' ? exitCodes.timeout : exitCodes.failed;
