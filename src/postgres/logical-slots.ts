@@ -138,6 +138,12 @@ export async function dropOnStandby(client: pg.Client, name: string, deadlineMs:
   return (await queryWithDeadline(client, sql, [name], deadlineMs)).rows.length > 0;
 }
 
+/** True if the slot sync worker is waiting for an answer. It reads no new primary_conninfo until it has one. */
+export async function isSlotSyncWaiting(client: pg.Client, deadlineMs: number): Promise<boolean> {
+  const sql = `select from pg_stat_activity where backend_type = 'slotsync worker' and wait_event ilike 'libpqwalreceiver%'`;
+  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows.length > 0;
+}
+
 /** Makes a master write a running-xacts record. An idle master writes none by itself. */
 export async function logStandbySnapshot(client: pg.Client, deadlineMs: number): Promise<void> {
   await queryWithDeadline(client, 'select pg_log_standby_snapshot()', [], deadlineMs);

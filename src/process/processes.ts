@@ -212,6 +212,11 @@ export function endWalSenders(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bwalsender\b/);
 }
 
+/** Terminates the slot sync worker. The postmaster starts another, with the current primary_conninfo. */
+export function endSlotSyncWorker(dataDirectory: string): void {
+  endThose(dataDirectory, /^postgres: .*\bslotsync worker\s*$/);
+}
+
 /** The title of a logical walsender has a database between its user and its client address. */
 export function endLogicalWalSenders(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bwalsender \S+ \S.* \S+ START_REPLICATION\b/);

@@ -22,6 +22,7 @@ import type { Logger } from '../../logging.js';
 import { KeptSession } from '../../postgres/kept-session.js';
 import {
   dropOnStandby,
+  isSlotSyncWaiting,
   logStandbySnapshot,
   pollLogicalSlots,
   readAwaitedSlots,
@@ -31,6 +32,7 @@ import {
 } from '../../postgres/logical-slots.js';
 import { wholeConninfo } from '../../postgres/node-address.js';
 import { SlotCopy } from '../../postgres/slot-copy.js';
+import { endSlotSyncWorker } from '../../process/processes.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 
@@ -189,6 +191,7 @@ export class LogicalUpkeep {
       this.#sessionOnMaster.run(wholeConninfo(node.conninfo), deadlineMs, (there) => work(there, deadlineMs));
     const master = await onMaster(pollLogicalSlots);
     if (master.inRecovery) return 'soon';
+    if (this.#seen !== null && this.#seen.master !== node.name) await this.#freeSlotSync(client);
     const known = this.#seen?.master === node.name ? this.#seen.copied : [];
     this.#seen = { master: node.name, slots: lastingSlots(master), copied: known };
     // The positions of a master from which this server does not stream may belong to another timeline.
@@ -210,6 +213,14 @@ export class LogicalUpkeep {
     if (!around.usesLogical && master.slots.length === 0) return 'never';
     const isUnderWay = plan.needsSnapshot || plan.actions.some(({ kind }) => kind !== 'advance');
     return isUnderWay && !this.#hasFailure() ? 'soon' : 'later';
+  }
+
+  /** After a change of master, the slot sync worker may wait for the silent former one until TCP gives up. */
+  async #freeSlotSync(client: pg.Client): Promise<void> {
+    const { dataDirectory } = this.#options.settings();
+    if (dataDirectory === null || !(await isSlotSyncWaiting(client, deadlineMs))) return;
+    endSlotSyncWorker(dataDirectory);
+    this.#options.logger.info('restarting the slot sync worker, which may be waiting for the former master');
   }
 
   #startCopying({ actions }: LogicalPlan): void {
