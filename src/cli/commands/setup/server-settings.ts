@@ -70,6 +70,7 @@ const linesOf = (settings: SettingValues): readonly string[] =>
 /** In postgresql.auto.conf, these belong to the worker. */
 export const workersOverrides: readonly string[] = [
   'synchronous_standby_names',
+  'synchronized_standby_slots',
   'wal_retrieve_retry_interval',
 ];
 
