@@ -101,6 +101,8 @@ export function guardOrder(k: Keeper): GuardOrder {
       return { kind: 'unchanged' };
     case 'standby':
       return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down', stays: true };
+    case 'replica':
+      return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down' };
     case 'rejoining':
       return { kind: 'stand-down' };
     case 'idle':

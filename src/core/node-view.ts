@@ -110,6 +110,7 @@ function acknowledges(k: Keeper, master: Master, local: Observation, now: number
 function servesReads(k: Keeper, local: Observation): boolean {
   const { role } = k;
   if (!local.inRecovery || local.fenced || isInMaintenance(k.registry, k.settings.name)) return false;
+  if (role.kind === 'replica') return local.isDelayed !== true;
   return role.kind === 'standby' || (role.kind === 'electing' && !mayHaveLeftRecovery(role));
 }
 

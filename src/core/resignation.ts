@@ -39,6 +39,7 @@ function isHarmless(k: Keeper): boolean | null {
       return true;
     case 'starting':
     case 'idle':
+    case 'replica':
     case 'standby':
       return isPlainStandby(k);
   }

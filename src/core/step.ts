@@ -3,6 +3,7 @@
  * dispatches. Time is the worker's monotonic clock in ms, and `wakeAt` requests the next wake-up.
  */
 
+import { searchMaster } from './detection/master-search.js';
 import { watchVoters } from './detection/polling.js';
 import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
 import { decideElection, ingestElection } from './election/election.js';
@@ -28,6 +29,7 @@ import { ingestOwnRow } from './links/local-cluster-state.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
 import { isInMaintenance, isMasterLeaving } from './model/plan.js';
+import { isReplica } from './model/replicas.js';
 import type { Arrived, Keeper, Link } from './model/state.js';
 import { ingestDiskStall, ingestWalProgress } from './own-server/disk-stall.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
@@ -36,6 +38,7 @@ import { trackResignation } from './resignation.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
 import { forgetDroppedSchema, forgetIfRemoved, isLeftover, livesAlone } from './roles/removal.js';
+import { decideReplica } from './roles/replica.js';
 import { fenceIfRestored } from './roles/restored-master.js';
 import { decideStandby, standbyState } from './roles/standby.js';
 import { decideStarting, isRegistered } from './roles/starting.js';
@@ -52,6 +55,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   ingest(k, turn, event);
   trackResignation(k);
   finishReleases(k, turn);
+  searchMaster(k, turn);
   matchLinks(k, turn);
   forgetIfRemoved(k, turn);
   endPromisedInVain(k, turn);
@@ -59,7 +63,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   trackPause(k, turn);
   decideUntilStable(k, turn);
   forgetForced(k);
-  warnOfTwoNodes(k, turn);
+  if (k.role.kind !== 'replica') warnOfTwoNodes(k, turn);
   watchPools(k, turn);
   renewVotes(k, turn);
   tellVoters(k, turn);
@@ -103,6 +107,9 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
       if (event.kind === 'indirect-answer' && role.suspicion?.round === event.round) {
         ingestIndirectAnswer(role.suspicion, event.via, event.sees);
       }
+      if (arrived !== null) ingestMissingWal(role, arrived);
+      break;
+    case 'replica':
       if (arrived !== null) ingestMissingWal(role, arrived);
       break;
     case 'electing':
@@ -172,10 +179,12 @@ function decide(k: Keeper, turn: Turn): void {
       // A node that is registered again may never receive or replay that cluster state, so poll the others.
       if (!livesAlone(k)) watchVoters(k, turn, ownLink(k));
       if (isLeftover(k) && ownLink(k).session === 'open') return retire(k, turn);
-      if (isRegistered(k) && hasAnswered(ownLink(k))) k.role = { kind: 'starting' };
+      if ((isRegistered(k) || isReplica(k)) && hasAnswered(ownLink(k))) k.role = { kind: 'starting' };
       return;
     case 'standby':
       return decideStandby(k, turn, role);
+    case 'replica':
+      return decideReplica(k, turn, role);
     case 'electing':
       return decideElection(k, turn, role);
     case 'master':
@@ -208,7 +217,7 @@ function report(k: Keeper, turn: Turn): void {
 function reportLink(k: Keeper): Link | undefined {
   if (k.role.kind === 'master') return ownLink(k);
   if (k.role.kind === 'standby') return masterLink(k);
-  return k.role.kind === 'down' || k.role.kind === 'rejoining' ? livingMaster(k) : undefined;
+  return ['down', 'rejoining', 'replica'].includes(k.role.kind) ? livingMaster(k) : undefined;
 }
 
 function ingestReport(k: Keeper, arrived: Arrived): void {
@@ -221,8 +230,9 @@ function ingestReport(k: Keeper, arrived: Arrived): void {
   k.reportedState = arrived.command.state;
 }
 
+/** A replica does not listen: no change is urgent for it, and it saves a session on the master. */
 function listen(k: Keeper, turn: Turn): void {
-  const master = isMasterLeaving(k.registry) ? null : (k.registry?.master ?? null);
+  const master = isMasterLeaving(k.registry) || isReplica(k) ? null : (k.registry?.master ?? null);
   const conninfo = master === null ? null : (k.links.get(master)?.conninfo ?? null);
   if (k.listening.voter === master && k.listening.conninfo === conninfo) return;
   k.listening = { voter: master, conninfo };
@@ -244,6 +254,8 @@ export function stateName(k: Keeper): string {
       return writable ? 'master:ready' : 'standby:ready';
     case 'standby':
       return standbyState(k, role);
+    case 'replica':
+      return ownLink(k).obs?.fenced === true && role.shown === 'waiting' ? 'fenced' : `replica:${role.shown}`;
     case 'electing':
       return role.cause === 'claim' ? 'master:ready' : 'standby:electing';
     case 'master':

@@ -9,6 +9,7 @@ import { hasUnrecordedPromotion } from '../history/ranking.js';
 import type { Awaited } from '../model/effects.js';
 import type { KeeperEvent } from '../model/events.js';
 import { newLink } from '../model/new-keeper.js';
+import { isReplica, replicaAsServer, replicaNamed } from '../model/replicas.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import {
   isSignOfLife,
@@ -69,11 +70,25 @@ export function voterNamed(k: Keeper, name: string): Voter | undefined {
   return everybody(k.registry).get(name);
 }
 
+/** A voter, a registered node or a replica. */
+export function serverNamed(k: Keeper, name: string): Voter | undefined {
+  return voterNamed(k, name) ?? replicaAsServer(k.registry, name);
+}
+
+/** A replica needs only the master, its upstream, and the server that it asks for a newer master. */
+function serversToLink(k: Keeper): ReadonlyMap<string, Voter> {
+  const { registry, settings, search } = k;
+  if (!isReplica(k)) return everybody(registry);
+  const names = [settings.name, registry?.master, replicaNamed(registry, settings.name)?.upstream, search?.asked];
+  const servers = names.flatMap((name) => serverNamed(k, name ?? '') ?? []);
+  return new Map(servers.map((server) => [server.name, server]));
+}
+
 /** Opens links to new voters and drops those to removed ones. The link to the local server always stays. */
 export function matchLinks(k: Keeper, turn: Turn): void {
   if (k.linksMatch === k.registry) return;
   k.linksMatch = k.registry;
-  const all = everybody(k.registry);
+  const all = serversToLink(k);
   for (const voter of all.values()) {
     let link = k.links.get(voter.name);
     if (link === undefined) {
@@ -294,7 +309,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   ingestRenewal(k, link, sentAt, event.underNotice);
   if (event.answer.kind === 'observed') {
     const { observation } = event.answer;
-    const voter = voterNamed(k, link.voter);
+    const voter = serverNamed(k, link.voter);
     if (k.registry !== null && voter !== undefined && isForeignOn(link, k.registry, voter, observation)) {
       leaveForeign(k, turn, link, observation);
       return null;

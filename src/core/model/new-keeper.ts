@@ -52,6 +52,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     registry: null,
     linksMatch: undefined,
     role: { kind: 'starting' },
+    search: null,
     leads: false,
     isHarmless: false,
     resigns: false,

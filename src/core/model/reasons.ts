@@ -6,6 +6,12 @@ export const reasons = {
   'worker-started': 'worker started beside {role}',
   'not-registered': 'this server is not in the registry; run pgkeeper.add_node on the master',
   'standby-connected': 'this node is a standby of {master} (epoch {epoch}, {voters} voters)',
+  'replica-started': 'this server is a replica: it does not vote, and the master is {master}',
+  'replica-follows': 'this replica now streams from {source}',
+  'replica-diverged':
+    '{why}; it is delayed, so it is left as it is: rescue the data that you need, then run pgkeeper rejoin on its host',
+  'replica-promoted':
+    'this replica was promoted by hand; leaving it alone: nothing that is written here reaches the cluster',
   'former-master': 'this node was the last master and is now a standby (epoch {epoch}, {voters} voters)',
   'server-lost': 'lost the connection to the local PostgreSQL server ({failure}: {detail})',
   'server-stopped':
@@ -171,6 +177,8 @@ export function sentence(record: Note): string {
 }
 
 const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
+  'replica-diverged',
+  'replica-promoted',
   'server-lost',
   'server-crashed',
   'server-found-fenced',

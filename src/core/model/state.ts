@@ -2,7 +2,7 @@
  * The keeper's state. Only `step` changes it, in place, and nothing else keeps a reference into it. A copy
  * for each event would cost more than the decisions do.
  *
- *   starting ──> idle (not registered)
+ *   starting ──> idle (not registered), replica
  *      │  └────> standby ──suspicion──> electing ──won──> master
  *      │            ^  ^                   │ ^              │ lease lapsed, sync on
  *      │            │  └───────lost────────┘ └──────────────┤ (claim: the same election)
@@ -146,6 +146,23 @@ export interface MissingWal {
 
 export type Standby = Extract<Role, { kind: 'standby' }>;
 
+/** The role of a replica's worker while its server runs (roles/replica.ts). */
+export interface ReplicaRole {
+  readonly kind: 'replica';
+  shown: 'streaming' | 'waiting' | 'diverged' | 'promoted';
+  /** Since when the server has had nothing to replay and has not streamed. */
+  stuckSince: number | null;
+  saidStuck: boolean;
+  /** Since when its upstream has not followed the master. */
+  unfitSince: number | null;
+  avoidUpstreamUntil: number;
+  /** The source that this worker last set, and when it left the one before. */
+  pointedTo: string | null;
+  leftAt: number;
+  replayedTo: Lsn | null;
+  wal: MissingWal | null;
+}
+
 export type Role =
   /** wasMaster: this worker held the lease until its server went away. */
   | {
@@ -181,6 +198,7 @@ export type Role =
       heldAt: number;
       blocked: string | null;
     }
+  | ReplicaRole
   | Election
   | Master
   | {
@@ -229,6 +247,8 @@ export interface Keeper {
   /** The cluster state that `links` was last matched with; undefined = none yet. */
   linksMatch: Registry | null | undefined;
   role: Role;
+  /** A replica's search for the master (detection/master-search.ts); null = it reaches the master. */
+  search: { readonly asked: string | null; readonly since: number; readonly round: number } | null;
   /** This worker won an election and has not started another, so its lease is a master's, not a claim's. */
   leads: boolean;
   /** The local server acknowledges nothing until this worker has won a majority. */

@@ -4,7 +4,7 @@ import { followConninfo } from '../detection/following.js';
 import { watchWithoutServer } from '../detection/polling.js';
 import { replicationConninfo } from '../detection/replication-host.js';
 import { ballotText } from '../history/ballot.js';
-import { linkOf, ownLink, voterNamed } from '../links/links.js';
+import { linkOf, ownLink, serverNamed, voterNamed } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { RejoinMode } from '../model/effects.js';
 import type { KeeperEvent, LostWal } from '../model/events.js';
@@ -33,7 +33,7 @@ export function restartPolling(k: Keeper): void {
 /** Starts a rewind or copy of the local server from the master. */
 export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMode, why: string): void {
   const master = voterNamed(k, source.voter);
-  const self = voterNamed(k, k.settings.name);
+  const self = serverNamed(k, k.settings.name);
   const ours = ownLink(k).obs;
   if (master === undefined || self === undefined) return;
   // Keep a ballot above the master's epoch: it records an election in which this node took part.

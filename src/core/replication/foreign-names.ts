@@ -8,6 +8,7 @@ import { isSameName, parseStandbyNames, type StandbyNames } from '../formats/sta
 import { ownLink } from '../links/links.js';
 import { due, isIdle, send, type Turn } from '../links/turn.js';
 import type { Master } from '../model/master-state.js';
+import { replicaNamed } from '../model/replicas.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, type Observation } from '../model/types.js';
 
@@ -20,7 +21,7 @@ export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Obs
   if (wishText === null || !filesWork || !isIdle(own) || (obs.names !== '' && obs.names !== wishText)) return;
   const parsed = parseStandbyNames(wishText);
   if (parsed.kind !== 'parsed' || parsed.value.names.length === 0) return;
-  const isServed = streamsEnough(parsed.value, obs);
+  const isServed = streamsEnough(k, parsed.value, obs);
   m.unservedSince = isServed ? null : (m.unservedSince ?? k.now);
   if (isServed !== (obs.names === '')) return;
   if (m.unservedSince !== null && !due(k, turn, m.unservedSince + failoverTimeMs(k.settings))) return;
@@ -31,9 +32,11 @@ export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Obs
     own.obsAt = Number.NEGATIVE_INFINITY;
 }
 
-function streamsEnough({ names, needed }: StandbyNames, { replication }: Observation): boolean {
+/** A replica does not count, even if `*` matches it: commits never wait for one. */
+function streamsEnough(k: Keeper, { names, needed }: StandbyNames, { replication }: Observation): boolean {
   const isNamed = (name: string) => names.some((one) => one === '*' || isSameName(one, name));
-  return replication.filter(({ name, state }) => state === 'streaming' && isNamed(name)).length >= needed;
+  const others = replication.filter(({ name }) => replicaNamed(k.registry, name) === undefined);
+  return others.filter(({ name, state }) => state === 'streaming' && isNamed(name)).length >= needed;
 }
 
 /**

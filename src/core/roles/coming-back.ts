@@ -19,7 +19,7 @@ import { findMissingWal } from './missing-wal.js';
 const longestStrayBoundMs = 120_000;
 
 /** How long a standby may fail to stream from the master before it is rewound or copied. */
-function strayBoundMs(k: Keeper): number {
+export function strayBoundMs(k: Keeper): number {
   const firstMs = Math.max(5000, 2 * k.settings.keepaliveTimeMs);
   return Math.max(firstMs, Math.min(longestStrayBoundMs, firstMs * 2 ** k.rejoinTries));
 }
@@ -29,7 +29,7 @@ const replayBoundMs = 30_000;
  * The wait is short when divergence is certain: the standby must not stream from whichever server next
  * answers at its primary_conninfo.
  */
-const otherHistoryMs = 2000;
+export const otherHistoryMs = 2000;
 
 /**
  * How long a rejoin waits while the majority needs this node. A voter that is gone for good must not keep

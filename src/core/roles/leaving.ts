@@ -9,7 +9,7 @@ import { withKeywords } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { hasUnrecordedPromotion, isLostBranch, isSettled, originsToKeep } from '../history/ranking.js';
 import { isVoteGood, ownYouthMs, tryVotes } from '../lease/lease.js';
-import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { linkOf, observe, ownLink, seenSince, serverNamed, votersOf } from '../links/links.js';
 import { due, send, type Turn } from '../links/turn.js';
 import type { Keeper, Standby } from '../model/state.js';
 import type { Observation } from '../model/types.js';
@@ -47,8 +47,8 @@ export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Obser
 }
 
 /** `mark`: a port to leave in the conninfo (`aheadMark`). */
-export function leaveDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation, mark?: number): void {
-  const self = voterNamed(k, k.settings.name);
+export function leaveDeadEnd(k: Keeper, turn: Turn, role: { leftAt: number }, ours: Observation, mark?: number): void {
+  const self = serverNamed(k, k.settings.name);
   const own = ownLink(k);
   if (self === undefined || !mayLeave(k, turn)) return;
   const nowhere = nowhereConninfo(self, ours.primaryConninfo, ballotText(ours.ballot, originsToKeep(ours)));
@@ -84,7 +84,7 @@ export function hasSource(obs: Observation): boolean {
  */
 export function mayLeave(k: Keeper, turn: Turn): boolean {
   if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0) return isSeenWithVote(k, turn);
-  const self = voterNamed(k, k.settings.name);
+  const self = serverNamed(k, k.settings.name);
   if (self !== undefined) tryVotes(k, turn, [self], 250);
   return false;
 }

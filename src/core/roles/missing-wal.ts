@@ -16,7 +16,7 @@ const askEveryMs = 5000;
 export function findMissingWal(
   k: Keeper,
   turn: Turn,
-  role: Standby,
+  role: Pick<Standby, 'wal'>,
   master: Link,
   ours: Observation,
 ): 'asking' | 'there' | 'gone' {
@@ -36,7 +36,7 @@ export function findMissingWal(
   return due(k, turn, until) ? 'gone' : 'asking';
 }
 
-export function ingestMissingWal(role: Standby, { command, answer, sentAt }: Arrived): void {
+export function ingestMissingWal(role: Pick<Standby, 'wal'>, { command, answer, sentAt }: Arrived): void {
   if (command.kind !== 'find-wal' || answer.kind !== 'wal-found') return;
   const before = role.wal?.from === command.from && role.wal.goneSince !== null ? role.wal : null;
   role.wal = {

@@ -8,6 +8,7 @@ import { hasUnrecordedPromotion, promised } from '../history/ranking.js';
 import { neededVotes, releaseVotes } from '../lease/lease.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
+import { isReplica } from '../model/replicas.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import type { Observation } from '../model/types.js';
 import { enterDown, retire } from '../own-server/own-server.js';
@@ -120,7 +121,8 @@ export function forgetIfRemoved(k: Keeper, turn: Turn): void {
   if (k.role.kind === 'down' && (k.role.server === 'retiring' || k.role.server === 'retire-again')) return;
   const mayWrite = (isLeftover(k) && k.role.kind !== 'down') || isBeingPromoted(k);
   if (!mayWrite && mayBeMissed(k)) return;
-  note(k, turn, 'removed');
+  if (!mayWrite && isReplica(k) && ['replica', 'down', 'rejoining'].includes(k.role.kind)) return;
+  if (!isReplica(k)) note(k, turn, 'removed');
   if (mayWrite) return retire(k, turn);
   releaseVotes(k, turn);
   k.role = { kind: 'idle', removed: true };

@@ -8,6 +8,7 @@ import { isLeftAlone } from '../lease/pause.js';
 import { isPromiseSeen } from '../lease/witness.js';
 import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
+import { isReplica } from '../model/replicas.js';
 import type { Keeper, Link } from '../model/state.js';
 import { enterDown, enterStandby, lapseWhileDown, mustFence } from '../own-server/own-server.js';
 
@@ -26,6 +27,7 @@ export function decideStarting(k: Keeper, turn: Turn): void {
   if (own.session !== 'open') return awaitOwnSession(k, turn, own);
   observe(k, turn, own, Math.min(1000, heartbeatMs(k)));
   if (own.obs === null || !Number.isFinite(own.obsAt)) return;
+  if (isReplica(k)) return enterReplica(k, turn);
   if (!isRegistered(k)) {
     note(k, turn, 'not-registered');
     k.role = { kind: 'idle' };
@@ -54,6 +56,22 @@ export function decideStarting(k: Keeper, turn: Turn): void {
     return isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : lapseWhileDown(k, turn);
   }
   startElection(k, turn, 'claim', k.now, own.obsAt);
+}
+
+function enterReplica(k: Keeper, turn: Turn): void {
+  note(k, turn, 'replica-started', { master: k.registry?.master ?? '-' });
+  k.role = {
+    kind: 'replica',
+    shown: 'waiting',
+    stuckSince: null,
+    saidStuck: false,
+    unfitSince: null,
+    avoidUpstreamUntil: Number.NEGATIVE_INFINITY,
+    pointedTo: null,
+    leftAt: Number.NEGATIVE_INFINITY,
+    replayedTo: null,
+    wal: null,
+  };
 }
 
 /**
