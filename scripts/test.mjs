@@ -68,6 +68,7 @@ const rareFiles = [
   'pgbouncer',
   'replica-commands',
   'replication-host',
+  'replicas',
   'session-defaults',
   'tablespaces',
 ];

@@ -9,6 +9,7 @@ import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
 import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
+import { isReplica as isRegisteredReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, holdNames, type Observation } from './model/types.js';
 import { stateName } from './step.js';
@@ -24,6 +25,8 @@ export interface NodeView {
   readonly isPrimary: boolean;
   /** The local server is a standby that is fit for reads. It need not be streaming. */
   readonly isReplica: boolean;
+  /** The server is registered as a replica, and not as a node. */
+  readonly isNonVoting?: boolean;
   /** How commits wait for this standby; null = they do not. */
   readonly sync: 'priority' | 'quorum' | null;
   /** How far this standby's replay trails the master's last known position; null = unknown, or no standby. */
@@ -67,6 +70,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
     isPrimary:
       role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(k, role, local, now),
     isReplica,
+    isNonVoting: isRegisteredReplica(k),
     sync: isReplica ? syncMethod(k) : null,
     lagBytes: local?.inRecovery === true ? lagBytes(k, local) : null,
     leaseLeftMs,

@@ -78,6 +78,7 @@ export async function reconcileSlots(
   const own: OwnSlotPoll = {
     ...slotPollOf(row),
     nodes: nodes.map(({ name }) => name),
+    replicas: row.installed ? await registeredReplicas(client, deadlineMs) : [],
     master: nodes.find(({ is_master }) => is_master)?.name ?? null,
     redo: parseLsn(row.redo),
     streamsBy: row.streams_by,
@@ -133,6 +134,13 @@ async function pollRow(client: pg.Client, deadlineMs: number): Promise<PollRow> 
 async function registeredNodes(client: pg.Client, deadlineMs: number): Promise<readonly NodeRow[]> {
   const sql = 'select name, conninfo, is_master from pgkeeper.node_info order by seqno';
   return (await queryWithDeadline(client, sql, [], deadlineMs)).rows as NodeRow[];
+}
+
+/** Reads the cluster state, because the objects of 0.2.0 have no replica_info. */
+async function registeredReplicas(client: pg.Client, deadlineMs: number): Promise<readonly string[]> {
+  const sql = `select jsonb_path_query(nodes, '$[*].replicas[*].name') as name from pgkeeper.cluster_state`;
+  const { rows } = await queryWithDeadline(client, sql, [], deadlineMs);
+  return (rows as { readonly name: string }[]).map(({ name }) => name);
 }
 
 function slotPollOf(row: PollRow): SlotPoll {

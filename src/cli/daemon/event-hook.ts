@@ -32,6 +32,7 @@ const recoveries: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'master-back',
   'server-back',
   'standby-connected',
+  'replica-follows',
   'rejoined',
   'back-to-sync',
   'cluster-resumed',
@@ -58,7 +59,8 @@ export class EventHook {
     if (recoveries.has(record.code)) this.#occurredAt.clear();
     if (!isWarning(record.code) || this.#options.command().trim() === '' || this.#isRepeat(record)) return;
     const view = this.#options.view();
-    if (seenByAll.has(record.code) && reporterOf(view, subjectOf(record)) !== view.name) return;
+    const isReporter = view.isNonVoting !== true && reporterOf(view, subjectOf(record)) === view.name;
+    if (seenByAll.has(record.code) && !isReporter) return;
     this.#queue.push({
       hook: 'event',
       event: record.code,

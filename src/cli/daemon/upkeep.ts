@@ -10,6 +10,7 @@ import type { SlotAction } from '../../core/replication/slot-plan.js';
 import type { Logger } from '../../logging.js';
 import { KeptSession } from '../../postgres/kept-session.js';
 import { rehearseEpoch } from '../../postgres/rehearsal.js';
+import { advanceReplicaSlot } from '../../postgres/replica-slot.js';
 import { type InstalledSchema, judgeSchema } from '../../postgres/schema-version.js';
 import { describeAction, reconcileSlots, type SlotReport } from '../../postgres/slots.js';
 import { eventBatch, runUpkeep } from '../../postgres/upkeep.js';
@@ -44,6 +45,8 @@ export interface WorkerUpkeepOptions {
   readonly note: (note: Note) => void;
   /** Was every other node seen to have the replication slot of this one? */
   readonly slotIsEverywhere: () => boolean;
+  /** The master's conninfo in the newest cluster state. A delayed replica's own registry is older. */
+  readonly masterConninfo: () => string | null;
   /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
   readonly onAnswer: (reloaded: boolean) => void;
   /** Reads the requests of `pgkeeper restart` on the local server. Resolves with true if there is one. */
@@ -179,6 +182,7 @@ export class WorkerUpkeep {
       this.#learnLogFile(settings.dataDirectory);
       await this.#archiverPoll;
       if (!isCalm(this.#view) || !this.#hadNodes) return;
+      if (this.#view.state.startsWith('replica:')) return this.#tendReplica(client);
       if (!isMaster) await this.#rehearse();
       const isEverywhere = this.#options.slotIsEverywhere();
       const isLeftAlone = this.#view.state === 'maintenance';
@@ -189,6 +193,20 @@ export class WorkerUpkeep {
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
     void this.#run(work);
+  }
+
+  /** A replica keeps no slots for others, so this drops those that it had as a node. */
+  async #tendReplica(client: pg.Client): Promise<void> {
+    const { nodeName: name } = this.#options.settings();
+    const node = { name, manages: false, isEverywhere: false, isLeftAlone: false };
+    const conninfo = this.#options.masterConninfo();
+    const tend = async () => {
+      const report = await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs);
+      if (conninfo !== null && this.#view.state === 'replica:streaming')
+        await advanceReplicaSlot(client, { session: this.#sessionOnMaster, conninfo }, name, deadlineMs);
+      return report;
+    };
+    this.#saySlots(await tend().catch(failed));
   }
 
   /** An upkeep run that falls due meanwhile follows at once. */
@@ -284,7 +302,11 @@ export class WorkerUpkeep {
  * would retain if they did not advance.
  */
 function isCalm({ state, hasRole, masterLeaves }: WorkerView): boolean {
-  return hasRole && !masterLeaves && /^(master:.*|standby:(connected|ready)|maintenance)$/.test(state);
+  return (
+    hasRole &&
+    !masterLeaves &&
+    /^(master:.*|standby:(connected|ready)|replica:(?!promoted).*|maintenance)$/.test(state)
+  );
 }
 
 function levelOf(action: SlotAction): 'debug' | 'info' | 'warn' {

@@ -116,6 +116,7 @@ class Daemon {
       logger: this.#logger,
       note: (note) => this.#worker.note(note),
       slotIsEverywhere: () => this.#worker.slotIsEverywhere(slotNameOf(this.#settings.nodeName)),
+      masterConninfo: () => this.#worker.conninfoOf(this.#worker.view().master ?? ''),
       // Settings take effect when the server reloads, as usual in PostgreSQL. A worker that started before
       // its server reads them at the first answer.
       onAnswer: (reloaded) => {

@@ -79,7 +79,12 @@ export function serverNamed(k: Keeper, name: string): Voter | undefined {
 function serversToLink(k: Keeper): ReadonlyMap<string, Voter> {
   const { registry, settings, search } = k;
   if (!isReplica(k)) return everybody(registry);
-  const names = [settings.name, registry?.master, replicaNamed(registry, settings.name)?.upstream, search?.asked];
+  const names = [
+    settings.name,
+    registry?.master,
+    replicaNamed(registry, settings.name)?.upstream,
+    search?.asked,
+  ];
   const servers = names.flatMap((name) => serverNamed(k, name ?? '') ?? []);
   return new Map(servers.map((server) => [server.name, server]));
 }

@@ -5,6 +5,9 @@
  * Each node has a slot on each other node. On the master, a slot in use advances by itself. On a standby the
  * slots are unused, so the worker advances them to the positions of the master's slots. The next master then
  * has the WAL that any node still needs. A slot never moves back.
+ *
+ * Each replica has a slot on each node too. It never streams through it, because its source changes. The
+ * master's worker advances it, or the replica's worker if it cascades (postgres/replica-slot.ts).
  */
 import type { Lsn } from '../formats/lsn.js';
 import { isManagedSlot, slotNameOf } from '../formats/slot-names.js';
@@ -34,6 +37,7 @@ export interface SlotPoll {
 export interface OwnSlotPoll extends SlotPoll {
   /** Registered nodes, by this server's own registry. */
   readonly nodes: readonly string[];
+  readonly replicas?: readonly string[];
   readonly master: string | null;
   /** Where a recovery from the last checkpoint would begin. */
   readonly redo: Lsn;
@@ -71,7 +75,7 @@ export function planSlots(
   { name, manages, isEverywhere, isLeftAlone }: SlotNode,
 ): readonly SlotAction[] {
   const isMember = takesPart(own.nodes, { name, manages });
-  const others = isMember ? own.nodes.filter((node) => node !== name) : [];
+  const others = isMember ? [...own.nodes.filter((node) => node !== name), ...(own.replicas ?? [])] : [];
   const wanted = new Set(others.map(slotNameOf));
   const writable = master !== null && !master.inRecovery ? master : null;
   return [

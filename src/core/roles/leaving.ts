@@ -47,7 +47,13 @@ export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Obser
 }
 
 /** `mark`: a port to leave in the conninfo (`aheadMark`). */
-export function leaveDeadEnd(k: Keeper, turn: Turn, role: { leftAt: number }, ours: Observation, mark?: number): void {
+export function leaveDeadEnd(
+  k: Keeper,
+  turn: Turn,
+  role: { leftAt: number },
+  ours: Observation,
+  mark?: number,
+): void {
   const self = serverNamed(k, k.settings.name);
   const own = ownLink(k);
   if (self === undefined || !mayLeave(k, turn)) return;

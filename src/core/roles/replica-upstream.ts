@@ -13,7 +13,13 @@ const unfitPollMs = 500;
 /** A replica moves to its upstream only if that is at most one WAL segment behind it. */
 const behindBytes = 16n * 1024n * 1024n;
 
-export function chooseSource(k: Keeper, turn: Turn, role: ReplicaRole, master: Link, ours: Observation): Link {
+export function chooseSource(
+  k: Keeper,
+  turn: Turn,
+  role: ReplicaRole,
+  master: Link,
+  ours: Observation,
+): Link {
   const name = replicaNamed(k.registry, k.settings.name)?.upstream ?? master.voter;
   const [link, server] = [linkOf(k, name), serverNamed(k, name)];
   if (link === undefined || server === undefined || link === master) return master;
@@ -30,5 +36,7 @@ export function chooseSource(k: Keeper, turn: Turn, role: ReplicaRole, master: L
 /** The promotion id proves that the server has the master's history. A timeline number does not. */
 function followsMaster(theirs: Observation | null, master: Link): boolean {
   if (theirs?.walReceiver?.status !== 'streaming' || theirs.fenced) return false;
-  return theirs.registry?.promotionId === master.obs?.registry?.promotionId && !hasUnrecordedPromotion(theirs);
+  return (
+    theirs.registry?.promotionId === master.obs?.registry?.promotionId && !hasUnrecordedPromotion(theirs)
+  );
 }

@@ -57,7 +57,8 @@ export function decideReplica(k: Keeper, turn: Turn, role: ReplicaRole): void {
   const master = livingMaster(k);
   const isChanging = master?.obs != null && follow(k, turn, { role, master, theirs: master.obs, ours });
   if (master === undefined) Object.assign(role, { stuckSince: null, unfitSince: null });
-  if (master === undefined && role.shown !== 'diverged') role.shown = isStreaming(ours) ? 'streaming' : 'waiting';
+  if (master === undefined && role.shown !== 'diverged')
+    role.shown = isStreaming(ours) ? 'streaming' : 'waiting';
   if (isChanging || k.role !== role) return;
   if (own.vote !== null) releaseVotes(k, turn);
   // With the short retry interval, a replica would ask a dead source a hundred times a second.
@@ -78,7 +79,8 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
   const server = serverNamed(k, source.voter);
   if (server === undefined) return false;
   const isOther = isOtherHistory(ours, theirs);
-  if (!isOther && (!isPointedAt(ours, server) || hasOldPassword(ours, server))) return point(k, turn, seen, source);
+  if (!isOther && (!isPointedAt(ours, server) || hasOldPassword(ours, server)))
+    return point(k, turn, seen, source);
   const moves = role.replayedTo !== null && ours.replayed > role.replayedTo;
   role.replayedTo = ours.replayed;
   const lacksPromotion = ours.registry?.promotionId !== theirs.registry?.promotionId;
@@ -92,7 +94,8 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
     role.shown = isStreaming(ours) ? 'streaming' : 'waiting';
     return false;
   }
-  if (role.stuckSince === null) Object.assign(role, { stuckSince: k.now, shown: 'waiting', saidStuck: false });
+  if (role.stuckSince === null)
+    Object.assign(role, { stuckSince: k.now, shown: 'waiting', saidStuck: false });
   if (!role.saidStuck) observe(k, turn, ownLink(k), waitingPollMs);
   // Twice the wait of a node, because PostgreSQL's own retry interval of 5 s must fit in.
   const stuckAt = (role.stuckSince ?? k.now) + (isOther ? otherHistoryMs : 2 * strayBoundMs(k));
@@ -130,7 +133,13 @@ function repair(k: Keeper, turn: Turn, seen: Seen, lacksPromotion: boolean): boo
   const { role, master, ours } = seen;
   const wal = findMissingWal(k, turn, role, master, ours);
   if (wal === 'gone')
-    return rebuild(k, turn, seen, 'copy-missing-wal', 'the master has removed the WAL that this replica needs');
+    return rebuild(
+      k,
+      turn,
+      seen,
+      'copy-missing-wal',
+      'the master has removed the WAL that this replica needs',
+    );
   if (wal === 'asking') return false;
   if (lacksPromotion)
     return rebuild(k, turn, seen, 'rewind-or-copy', 'this replica cannot follow the last promotion');

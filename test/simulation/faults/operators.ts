@@ -2,12 +2,14 @@
  * Operator actions during a run: changes of membership, sync and priority, switchovers, pauses and failovers.
  */
 import { isInMaintenance, openRequest, pauseOf } from '../../../src/core/model/plan.js';
-import type { Registry } from '../../../src/core/model/types.js';
+import { replicaNamed, replicasOf } from '../../../src/core/model/replicas.js';
+import type { Registry, Replica } from '../../../src/core/model/types.js';
 import { type Cluster, type Topology, voterOf, witnessOf } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import { withMaintenance, withOpenRequest, withPause, withPriority } from '../model/planned-work.js';
 import { awaitsItsRow } from '../model/promotion.js';
 import type { Random } from '../model/random.js';
+import { isCycle, withReplicas } from '../model/replicas.js';
 import type { Server } from '../model/server.js';
 import { shapedRow } from '../model/shapes.js';
 import type { Fault } from './fault-plan.js';
@@ -29,7 +31,10 @@ export interface OperatorPlan {
     | 'maintenance'
     | 'end-maintenance'
     | 'priority'
-    | 'failover';
+    | 'failover'
+    | 'make-node'
+    | 'make-replica'
+    | 'set-upstream';
   readonly node: number;
   readonly wish: string;
 }
@@ -129,17 +134,27 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   cluster.world.say('operator', `${plan.kind} ${host.name} '${plan.wish}' (master ${master.name})`);
   switch (plan.kind) {
     case 'del-node':
-      changeNodes(master.server, (row) =>
-        row.nodes.filter(({ kind }) => kind === 'node').length <=
-          (cluster.topology.settings.quorum === 'auto' ? 3 : 2) ||
-        host === master ||
-        !row.nodes.some((node) => node.name === host.name)
-          ? null
-          : { ...row, nodes: row.nodes.filter((node) => node.name !== host.name) },
+      changeNodes(master.server, (row) => (host === master ? null : withoutNode(cluster, row, host.name)));
+      return;
+    case 'make-replica':
+      changeNodes(
+        master.server,
+        (row) => (host === master ? null : withoutNode(cluster, row, host.name)),
+        (list) => [...list, { ...voterOf(host.name, 'node', 300 + plan.node), upstream: null }],
       );
       return;
+    case 'set-upstream': {
+      const upstream = cluster.hosts[plan.at % (cluster.hosts.length + 1)]?.name ?? null;
+      changeNodes(
+        master.server,
+        (row) => (isCycle(replicasOf(row), host.name, upstream) ? null : row),
+        (list) => list.map((one) => (one.name === host.name ? { ...one, upstream } : one)),
+      );
+      return;
+    }
+    case 'make-node':
     case 'add-node':
-      addNode(cluster, plan.node);
+      addNode(cluster, plan.node, plan.kind === 'make-node');
       return;
     case 'del-witness':
       delWitness(cluster, plan.node);
@@ -236,17 +251,31 @@ export function endPlannedWork(cluster: Cluster): void {
   }
 }
 
+/** Null if del_node refuses, or if too few nodes would remain for the guarantees. */
+function withoutNode({ topology }: Cluster, row: Registry, name: string): Registry | null {
+  const nodes = row.nodes.filter((node) => node.name !== name);
+  const fewest = topology.settings.quorum === 'auto' ? 3 : 2;
+  const isRefused =
+    nodes.length === row.nodes.length || nodes.filter(({ kind }) => kind === 'node').length < fewest;
+  return isRefused ? null : { ...row, nodes };
+}
+
 /** add_node is refused unless the node streams from the master under its name. */
-function addNode(cluster: Cluster, place: number): void {
+function addNode(cluster: Cluster, place: number, fromReplica: boolean): void {
   const host = cluster.hosts[place];
   const master = cluster.writable[0];
   if (host === undefined || master === undefined || host === master) return;
   const streams = master.server.senders.some((sender) => sender.name === host.name);
-  if (!streams) return;
-  changeNodes(master.server, (row) =>
-    row.nodes.some((node) => node.name === host.name)
-      ? null
-      : { ...row, nodes: [...row.nodes, voterOf(host.name, 'node', 50 + place)] },
+  const isReplica = replicaNamed(master.server.row, host.name) !== undefined;
+  if (!streams || isReplica !== fromReplica || host.server.recovery.isDelayed) return;
+  host.wasNeverNode = false;
+  changeNodes(
+    master.server,
+    (row) =>
+      row.nodes.some((node) => node.name === host.name)
+        ? null
+        : { ...row, nodes: [...row.nodes, voterOf(host.name, 'node', 50 + place)] },
+    (list) => list.filter(({ name }) => name !== host.name),
   );
 }
 
@@ -285,11 +314,17 @@ export function addWitness(cluster: Cluster, place: number): void {
  * Changes the registry as add_node and del_node do on the master. This commits locally, and changes only the
  * desired membership.
  */
-function changeNodes(server: Server, change: (row: Registry) => Registry | null): boolean {
+function changeNodes(
+  server: Server,
+  change: (row: Registry) => Registry | null,
+  changeReplicas = (list: readonly Replica[]) => list,
+): boolean {
   const row = server.row;
   if (!server.writable || row === null || awaitsItsRow(server)) return false;
   const next = change(row);
   if (next === null) return false;
-  server.writeRow(shapedRow({ ...next, version: row.version + 1 }));
+  server.writeRow(
+    shapedRow({ ...withReplicas(next, changeReplicas(replicasOf(row))), version: row.version + 1 }),
+  );
   return true;
 }

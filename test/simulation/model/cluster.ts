@@ -3,12 +3,14 @@ import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { CoreSettings, Registry, Voter } from '../../../src/core/model/types.js';
 import { Checkers, type Violation } from '../checks/checkers.js';
 import { twoPrimaries } from '../checks/one-primary.js';
+import { checkReplicaDecision } from '../checks/replicas.js';
 import { Writer } from './clients.js';
 import { type Configuration, canonical } from './configuration.js';
 import { Host, type WorkerClass } from './host.js';
 import { type Machine, Network } from './network.js';
 import type { Pool } from './pools.js';
 import { Random } from './random.js';
+import { withReplicas } from './replicas.js';
 import { Server } from './server.js';
 import { shapedRow, shapedSettings } from './shapes.js';
 import type { Surroundings } from './surroundings.js';
@@ -19,6 +21,8 @@ import { World } from './world.js';
 export interface Topology {
   readonly nodes: number;
   readonly witnesses: number;
+  /** The last hosts begin as these replicas. `nodes` counts them too. */
+  readonly replicas?: readonly { readonly upstream: string | null; readonly isDelayed: boolean }[];
   /** The synchronous_standby_names in every server's postgresql.conf. */
   readonly wish: string;
   readonly settings: Omit<CoreSettings, 'name' | 'seed'>;
@@ -88,6 +92,7 @@ export class Cluster implements Surroundings {
         this.watchClosely(3000);
         if (record.code === 'handed-over')
           this.watcher.handedOver(host.server, this.#servers.get(String(record.details['target'])));
+        checkReplicaDecision(this, host, record.code);
         this.onDecision?.(host, record.code, record);
       },
       ran: (host: Host) => {
@@ -166,7 +171,7 @@ export class Cluster implements Surroundings {
   }
 
   /** Starts the servers, registers the nodes and witnesses, and starts the workers at random times. */
-  start(voterCount = this.hosts.length): void {
+  start(voterCount = this.hosts.length - (this.topology.replicas?.length ?? 0)): void {
     const nodes = this.hosts.map((host, i) => voterOf(host.name, 'node', i + 1));
     const witnesses = this.witnesses.map((server, i) => witnessOf(server, 100 + i));
     for (const host of this.hosts) host.server.start();
@@ -186,7 +191,13 @@ export class Cluster implements Surroundings {
       voters: [...nodes.slice(0, voterCount), ...witnesses],
       nodes: [...nodes.slice(0, voterCount), ...witnesses],
     };
-    const registry = shapedRow(row);
+    const replicas = (this.topology.replicas ?? []).map(({ upstream, isDelayed }, i) => {
+      const host = this.hosts[voterCount + i] as Host;
+      host.wasNeverNode = true;
+      host.server.recovery.isDelayed = isDelayed;
+      return { name: host.name, conninfo: voterOf(host.name, 'node', 0).conninfo, upstream, seqno: 200 + i };
+    });
+    const registry = shapedRow(withReplicas(row, replicas));
     this.hosts[0]?.server.writeRow(registry);
     // A witness becomes a voter only after it has stored the cluster state (I23).
     for (const [i, { identity }] of witnesses.entries())

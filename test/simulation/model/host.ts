@@ -92,6 +92,8 @@ export class Host implements Machine {
   copyMs: number | null = null;
   /** Fault: on this server, `try-vote` fails after it has taken the lock. */
   triesFailOn: string | null = null;
+  /** The host began as a replica, and no operator has made a node of it. */
+  wasNeverNode = false;
   listensTo: string | null = null;
   /** The node name of the next worker, if it differs from the host name. */
   goesBy: string | null = null;
@@ -126,6 +128,10 @@ export class Host implements Machine {
 
   get shownLeaseTtlMs(): number | undefined {
     return this.worker === null ? undefined : this.settings.leaseTtlMs;
+  }
+
+  get sessionCount(): number {
+    return this.#sessions?.count ?? 0;
   }
 
   get missesReset(): boolean {

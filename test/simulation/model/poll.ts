@@ -74,6 +74,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     replayPaused: server.recovery.paused,
     waitsForWal: server.inRecovery && server.recovery.atEnd && server.recovery.replayed >= server.end,
     replayHeldUp: server.recovery.paused || (server.inRecovery && server.readsWalMs !== null),
+    isDelayed: server.recovery.isDelayed,
     readsArchive: server.recovery.readsArchive,
     walReceiver: streams
       ? {

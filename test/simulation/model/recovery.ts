@@ -22,6 +22,8 @@ export class Recovery {
   refusedAfterMs = 1;
   /** When primary_conninfo was last written. */
   pointedAt = 0;
+  /** recovery_min_apply_delay is set. The model shows it in polls, and leaves slow replay to the faults. */
+  isDelayed = false;
   /** restore_command is set. */
   readsArchive = false;
   /** Fault: the standby confirms WAL of a later timeline, but cannot replay any of it (P40). */

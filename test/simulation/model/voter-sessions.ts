@@ -184,6 +184,10 @@ export class SessionsModel implements VoterSessions {
   fenced = false;
 
   /** Whether the worker still counts on a session that a reset has ended on the server's side. */
+  get count(): number {
+    return this.#links.size;
+  }
+
   get missesReset(): boolean {
     return [...this.#links.values()].some(({ ended, connection }) => !ended && connection.wasResetOnServer);
   }

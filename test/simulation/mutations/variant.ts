@@ -2,6 +2,7 @@
  * Selects the core and the runs of a soak: the real core, a mutation, or the real core in a mutation's runs.
  */
 import { Worker } from '../../../src/worker/worker.js';
+import { withReplicaHosts } from '../faults/replica-plan.js';
 import { underStorms } from '../faults/storm-plan.js';
 import type { RunOptions } from '../runs/run.js';
 import { mutatedCore } from './mutated-core.js';
@@ -13,6 +14,8 @@ export interface Variant {
   readonly like: string | null;
   /** Runs storms instead of the ordinary faults. */
   readonly storms: boolean;
+  /** Adds replicas to each cluster. */
+  readonly replicas?: boolean;
 }
 
 export interface Prepared {
@@ -20,7 +23,7 @@ export interface Prepared {
   remove(): void;
 }
 
-export async function prepare({ mutation, like, storms }: Variant): Promise<Prepared> {
+export async function prepare({ mutation, like, storms, replicas }: Variant): Promise<Prepared> {
   const model = mutation ?? like;
   const found = model === null ? null : mutationNamed(model);
   const mutated = mutation === null || found === null ? null : await mutatedCore(replacementsOf(found));
@@ -28,6 +31,7 @@ export async function prepare({ mutation, like, storms }: Variant): Promise<Prep
   return {
     optionsOf: (seed) => ({
       ...(storms ? underStorms(seed) : found === null ? { seed } : optionsFor(found, seed)),
+      ...(replicas === true ? withReplicaHosts(seed) : {}),
       ...(mutation === null || found?.inModel === undefined ? {} : { prepare: found.inModel }),
       workerClass,
     }),
@@ -38,12 +42,13 @@ export async function prepare({ mutation, like, storms }: Variant): Promise<Prep
 /** The command that repeats this run. */
 export function replayLine(
   seed: number,
-  { mutation, like, storms }: Variant,
+  { mutation, like, storms, replicas }: Variant,
   only?: readonly number[],
   operations?: readonly number[],
 ): string {
   const parts = [`npm run soak -- --seed ${seed}`];
   if (storms) parts.push('--storms');
+  if (replicas === true) parts.push('--replicas');
   if (mutation !== null) parts.push(`--mutation '${mutation}'`);
   if (like !== null) parts.push(`--like '${like}'`);
   if (only !== undefined) parts.push(`--only ${only.join(',') || '-'}`);

@@ -6,6 +6,7 @@ import { openRequest, pauseOf } from '../../../src/core/model/plan.js';
 import { failoverTimeMs } from '../../../src/core/model/types.js';
 import { defaultSettings } from '../../support/core-state.js';
 import type { Violation } from '../checks/checkers.js';
+import { replicaProblem } from '../checks/replicas.js';
 import { type Fault, type PlanOptions, planFaults } from '../faults/fault-plan.js';
 import { healAll, schedule } from '../faults/faults.js';
 import {
@@ -302,7 +303,7 @@ export function problemOf(cluster: Cluster): string | null {
     return `k is ${row.syncNeeded}, but ${row.syncWished} is configured`;
   const unheld = voters.find((name) => !holdsVote(cluster, master, name));
   return unheld === undefined
-    ? null
+    ? replicaProblem(cluster, master)
     : `${master.name} does not hold the vote of ${unheld} on a working session`;
 }
 

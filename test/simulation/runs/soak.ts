@@ -12,6 +12,7 @@ const usage = `npm run soak [-- options]
   --jobs N          use N threads (default 1)
   --from SEED       start at SEED (default: random)
   --storms          run storms: sync is on, and faults disturb every election
+  --replicas        add replicas to each cluster
   --seed SEED       print the transcript of one seed; !! marks violations
   --shrink          with --seed: print the smallest run that breaks the same rule
   --mutation TEXT   apply the mutation whose name contains TEXT
@@ -30,6 +31,7 @@ const { values } = readArguments({
     from: { type: 'string' },
     seed: { type: 'string' },
     storms: { type: 'boolean', default: false },
+    replicas: { type: 'boolean', default: false },
     shrink: { type: 'boolean', default: false },
     mutation: { type: 'string' },
     like: { type: 'string' },
@@ -53,6 +55,7 @@ const variant: Variant = {
   mutation: values.mutation ?? null,
   like: values.like ?? null,
   storms: values.storms,
+  replicas: values.replicas,
 };
 if (!isMainThread) await soakThread(parentPort, workerData);
 else if (values.seed !== undefined) {
