@@ -102,7 +102,7 @@ export function guardOrder(k: Keeper): GuardOrder {
     case 'standby':
       return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down', stays: true };
     case 'replica':
-      return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down' };
+      return isPromotedBefore(k) ? { kind: 'unchanged' } : { kind: 'stand-down' };
     case 'rejoining':
       return { kind: 'stand-down' };
     case 'idle':
