@@ -77,7 +77,7 @@ describe('three nodes and three replicas', { concurrency: false }, () => {
       'no replica has a session on a standby node',
       async () => (await valueOn('n2', sessions)) === 0,
     );
-    assert.equal(await valueOn('n1', sessions), 3);
+    await until('each has one session on the master', async () => (await valueOn('n1', sessions)) === 3);
   });
 
   step('/replica is answered with 200, and with 503 on the delayed replica', async () => {
@@ -133,8 +133,8 @@ describe('three nodes and three replicas', { concurrency: false }, () => {
       `select pg_terminate_backend(pid) from pg_stat_replication where application_name ~ '^n'`,
     );
     await old.server.query('set synchronous_commit = local; create table only_on_replicas as select 1 as id');
-    const hasTable = `select to_regclass('only_on_replicas') is not null`;
-    await until('the cascading replica has the table', () => valueOn('cascaded', hasTable));
+    const hasTable = `select to_regclass('public.only_on_replicas') is not null`;
+    await until('the cascading replica has the table', () => valueOn('cascaded', hasTable), 5000);
     const crashed = site.crash(old);
     for (const pid of receivers) process.kill(pid, 'SIGCONT');
     const next = await crashed;
