@@ -55,6 +55,7 @@ const rareFiles = [
   'archive-gap',
   'boot',
   'clone-command',
+  'durability',
   'from-patroni',
   'lags-and-history',
   'logical-slots',

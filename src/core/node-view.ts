@@ -31,6 +31,8 @@ export interface NodeView {
   readonly sync: 'priority' | 'quorum' | null;
   /** How far this standby's replay trails the master's last known position; null = unknown, or no standby. */
   readonly lagBytes: number | null;
+  /** Set while max_failover_lag keeps this node from being promoted. */
+  readonly blockingLag?: Keeper['blockingLag'];
   /** 0 on a node that is not master. */
   readonly leaseLeftMs: number;
   readonly votes: { readonly held: number; readonly needed: number; readonly voters: number };
@@ -73,6 +75,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
     isNonVoting: isRegisteredReplica(k),
     sync: isReplica ? syncMethod(k) : null,
     lagBytes: local?.inRecovery === true ? lagBytes(k, local) : null,
+    blockingLag: k.blockingLag,
     leaseLeftMs,
     votes: { held: heldVoters(k).length, needed: neededVotes(k), voters: votersOf(k).length },
     epoch: registry?.epoch ?? 0,
@@ -107,6 +110,8 @@ function isWorking(k: Keeper, node: string): boolean {
 function acknowledges(k: Keeper, master: Master, local: Observation, now: number): boolean {
   if (local.inRecovery || master.holdProven || master.lapsedAt !== null) return false;
   if (local.names !== holdNames || now - master.changeHeldAt < briefHoldMs) return true;
+  // A master that waits for a standby in strict mode keeps its clients, and serves their reads.
+  if (master.saidStrict === 'commits-wait') return true;
   // With sync off, an election lifts the hold by resetting the setting. Only the next poll shows that.
   return k.registry?.syncWished === 0 && ownLink(k).obsAt < master.since;
 }

@@ -7,6 +7,7 @@ import { searchMaster } from './detection/master-search.js';
 import { watchVoters } from './detection/polling.js';
 import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
 import { decideElection, ingestElection } from './election/election.js';
+import { ingestMasterPosition } from './election/failover-lag.js';
 import { forgetForced, ingestFailoverRequest, outdateLossByHearing } from './election/failover-request.js';
 import { trackLostWal } from './election/lost-wal.js';
 import { isPromisedInVain } from './history/ranking.js';
@@ -98,6 +99,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestReport(k, arrived);
     ingestFailoverRequest(k, arrived);
     ingestHearing(k, arrived);
+    ingestMasterPosition(k, arrived);
     outdateLossByHearing(k, arrived);
     forgetDroppedSchema(k, turn, arrived);
   }

@@ -136,6 +136,8 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     leaseTtlMs,
     fastFailover: read.boolean('fast_failover'),
     autoSync: read.boolean('auto_sync'),
+    syncMode: read.choice('sync_mode', ['auto', 'strict'] as const) ?? 'auto',
+    maxFailoverLagBytes: readMaxFailoverLag(read),
     quorum,
     priority: read.integer('priority', 0, 1_000_000),
     afterCommand: read.text('after_command'),
@@ -196,6 +198,16 @@ function readConsoles(read: Reader, given: ReadonlyMap<SettingName, SettingEntry
   const where = entry === undefined ? '' : ` (${describeSource(entry.source)})`;
   read.problems.push(`pg_keeper.pgbouncer${where}: ${parsed.message}`);
   return [];
+}
+
+/** 0 is refused, because it means "off" in some settings and would mean the strictest limit here. */
+function readMaxFailoverLag(read: Reader): number | null {
+  const text = read.text('max_failover_lag');
+  if (['', 'off'].includes(text.trim().toLowerCase())) return null;
+  const bytes = parseSize(text);
+  if (!Number.isSafeInteger(bytes) || bytes === 0)
+    read.refuse('max_failover_lag', 'must be off or a size above 0, as in 16MB');
+  return bytes;
 }
 
 function readClusterName(read: Reader): string {

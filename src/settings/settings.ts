@@ -15,6 +15,9 @@ export interface Settings {
   readonly leaseTtlMs: number;
   readonly fastFailover: boolean;
   readonly autoSync: boolean;
+  readonly syncMode: 'auto' | 'strict';
+  /** Null = no limit. */
+  readonly maxFailoverLagBytes: number | null;
   readonly quorum: 'auto' | 'strict';
   readonly priority: number;
   /** Shell commands; '' = none. */
@@ -92,6 +95,8 @@ export type SettingName =
   | 'lost_wal_limit'
   | 'manage_slots'
   | 'auto_sync'
+  | 'sync_mode'
+  | 'max_failover_lag'
   | 'log_level'
   | 'log_format'
   | 'cluster_name'
@@ -286,6 +291,18 @@ export const definitions: readonly Definition[] = [
     meaning:
       'if synchronous_standby_names is not configured, make commits wait for enough standbys to survive the loss of any minority',
   },
+  {
+    name: 'sync_mode',
+    fallback: 'auto',
+    value: 'auto|strict',
+    meaning: 'strict: without a synchronous standby, commits wait instead of going on asynchronously',
+  },
+  {
+    name: 'max_failover_lag',
+    fallback: 'off',
+    value: 'SIZE',
+    meaning: 'with synchronous replication off, a standby that lacks more WAL is not promoted automatically',
+  },
   { name: 'log_level', fallback: 'info', value: 'LEVEL', meaning: 'trace, debug, info, warn or error' },
   {
     name: 'log_format',
@@ -368,6 +385,8 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     leaseTtlMs: settings.leaseTtlMs,
     fastFailover: settings.fastFailover,
     autoSync: settings.autoSync,
+    syncMode: settings.syncMode,
+    maxFailoverLagBytes: settings.maxFailoverLagBytes ?? undefined,
     quorum: settings.quorum,
     priority: settings.priority,
     startupGraceMs: settings.startupGraceMs,

@@ -65,6 +65,8 @@ export interface ClusterStatus {
   /** As in `pgkeeper explain`: the node that a failover would promote now. */
   readonly would_promote: string | null;
   readonly sync: SyncMode;
+  /** pg_keeper.sync_mode of the master, or else of the first node that answers. */
+  readonly sync_mode: 'auto' | 'strict';
   /** With sync `on`, `needed` is below `wished` if standbys are down or too few are listed. */
   readonly sync_set: SyncSet;
   /** During a pause no node is promoted or fenced automatically. 'ending': resume was requested. */

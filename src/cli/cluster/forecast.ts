@@ -31,6 +31,7 @@ import {
   syncOf,
   workerStateOf,
 } from './cluster-poll.js';
+import { durabilityOf, lagBlockOf, strictWithoutSync, syncModeOf } from './durability.js';
 import { heldCommitsOf } from './held-commits.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
@@ -73,6 +74,8 @@ export interface Forecast {
   readonly way_out: string | null;
   /** `blocks`: the election needs that node, and `blocked_by` has the text. */
   readonly obstacles: readonly (Obstacle & { readonly blocks: boolean })[];
+  /** Set if max_failover_lag rules out every candidate. `blocked_by` and `way_out` have the texts too. */
+  readonly lagging: { readonly text: string; readonly mend: string } | null;
   readonly votes: { readonly voters: number; readonly needed: number; readonly reachable: number };
   readonly commits: {
     readonly members: readonly string[];
@@ -83,6 +86,9 @@ export interface Forecast {
     readonly satisfied: boolean;
     readonly awaited: readonly string[];
     readonly sync: SyncMode;
+    readonly sync_mode: 'auto' | 'strict';
+    /** That of the best candidate; null = off. */
+    readonly max_failover_lag_bytes: number | null;
   };
   readonly outage: Outage | null;
   /** Other facts that the operator should know. */
@@ -123,11 +129,13 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
   const blocking = obstacles.filter(({ blocks }) => blocks);
   // Report causes only. Votes and commits that are missing because of an obstacle return with its fix.
   const remaining = blockedBy(cluster, blocking.length === 0 ? election : cleared, masterAlive);
-  const blocked = [...blocking.map(({ text }) => text), ...remaining];
+  const lagging = laggingOf(cluster, first?.name, masterAlive);
+  const blocked = [...blocking.map(({ text }) => text), ...remaining, ...(lagging ? [lagging.text] : [])];
   const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
   const waysOut = [
     ...blocking.map(({ mend }) => mend),
     wayOutOf(cluster, cleared.active[0]?.name, waitsForLost) ?? [],
+    lagging?.mend ?? [],
   ].flat();
   return {
     epoch: registry.epoch,
@@ -142,12 +150,15 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
     blocked_by: blocked,
     way_out: waysOut.length === 0 ? null : waysOut.join('\n'),
     obstacles,
+    lagging,
     votes,
     commits,
     outage: first === undefined ? null : outageOf(cluster, first, active.length),
     warnings: [
       others.flatMap(({ voter }) => (voter.kind === 'node' && missingCommitsText(cluster, voter.name)) || []),
-      heldCommitsOf(cluster).map(({ text, mend }) => `${text}; ${mend}`),
+      [...heldCommitsOf(cluster), strictWithoutSync(cluster) ?? []]
+        .flat()
+        .map(({ text, mend }) => `${text}; ${mend}`),
       obstacles.filter(({ blocks }) => !blocks).map(obstacleText),
       blocked.length === 0 ? (stalledCandidateText(cleared.active[0]?.name, lasting) ?? []) : [],
       (!masterAlive && blocked.length === 0 && found.length === 0 && heldUpText(cluster, first)) || [],
@@ -155,6 +166,19 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
       twoNodesText(cluster) ?? [],
     ].flat(),
   };
+}
+
+function laggingOf(
+  cluster: ClusterPoll,
+  first: string | undefined,
+  masterAlive: boolean,
+): Forecast['lagging'] {
+  const text = first === undefined ? null : lagBlockOf(cluster, first);
+  if (text === null) return null;
+  const mend = masterAlive
+    ? 'let a standby catch up, or raise pg_keeper.max_failover_lag'
+    : `bring back ${cluster.registry.master}, or give up the WAL that only it has: pgkeeper failover ${first}`;
+  return { text, mend };
 }
 
 interface Election extends Pick<Forecast, 'votes' | 'commits'> {
@@ -176,7 +200,10 @@ function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Electi
     nodes.flatMap((node) => candidateFor(registry, node) ?? []),
     preferredOf(registry),
   );
-  const active = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);
+  const working = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);
+  // If max_failover_lag rules out every candidate, the ranking still shows the operator whom to promote.
+  const withinLimit = working.filter(({ name }) => lagBlockOf(cluster, name) === null);
+  const active = withinLimit.length > 0 ? withinLimit : working;
   const presentNodes = new Set(
     counted.filter(({ voter }) => voter.kind === 'node').map(({ voter }) => voter.name),
   );
@@ -201,6 +228,8 @@ function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Electi
       satisfied: verdict.satisfied,
       awaited: awaitedOf(registry, verdict, presentNodes),
       sync: syncOf(registry),
+      sync_mode: syncModeOf(cluster),
+      max_failover_lag_bytes: durabilityOf(cluster, active[0]?.name ?? '')?.maxFailoverLagBytes ?? null,
     },
   };
 }
@@ -307,7 +336,7 @@ function whyNot(cluster: ClusterPoll, node: NodePoll, obstacles: readonly Obstac
   if (obstacle !== undefined) return isOfReplay(obstacle) ? 'its replay is held up' : 'cannot vote';
   return workerStateOf(cluster, node.voter.name) === null
     ? 'has no running worker to promote it'
-    : 'may not be promoted';
+    : (lagBlockOf(cluster, node.voter.name) ?? 'may not be promoted');
 }
 
 function blockedBy(cluster: ClusterPoll, election: Election, masterAlive: boolean): readonly string[] {

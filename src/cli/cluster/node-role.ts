@@ -4,7 +4,7 @@
  */
 import { neededOf } from '../../core/lease/lease.js';
 import { holdNames } from '../../core/model/types.js';
-import { isSameNode, settingsOfNode } from './cluster-poll.js';
+import { isSameNode, settingsOfNode, syncOf } from './cluster-poll.js';
 import type { Answered, WorkerSession } from './server-poll.js';
 
 export interface NodeRole {
@@ -67,7 +67,10 @@ function doubtAbout(asked: Answered, votes: Votes): string | null {
   const needed = neededOf(registry, settings.quorum);
   if (held < needed)
     return `its worker is seen to hold ${held} of ${registry.voters.length} votes, and needs ${needed}`;
-  return names === holdNames ? commitsHeld : null;
+  // A master that waits for a standby in strict mode stays the master for clients, as at /primary.
+  const awaitsStandby =
+    (asked.durability ?? settings).syncMode === 'strict' && syncOf(registry) === 'degraded';
+  return names === holdNames && !awaitsStandby ? commitsHeld : null;
 }
 
 function holds(worker: WorkerSession | null, name: string): boolean {

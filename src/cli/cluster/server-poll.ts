@@ -4,6 +4,7 @@ import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { backstopFor, queryWithDeadline } from '../../postgres/connect.js';
+import { type Durability, durabilityIn, durabilityNoticeSql } from '../../postgres/durability-notice.js';
 import { observeBy } from '../../postgres/poll.js';
 import {
   type Neighbours,
@@ -59,6 +60,8 @@ export interface Answered {
   readonly keeperSettings: Readonly<Record<string, string | null>>;
   /** The settings that the worker reports. Null without a worker, or with one of an older release. */
   readonly workerSettings: ShownSettings | null;
+  /** What the worker reports. Null without a worker, and if it uses the defaults. */
+  readonly durability?: Durability | null;
   /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
   /** The settings whose new values need a restart of the server. */
@@ -74,7 +77,7 @@ select current_setting('server_version_num')::int as server_version,
   case when pg_is_in_recovery() then extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000 end as replayed_age_ms,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
-  ${shownNameSql} as worker_shows,
+  ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
@@ -103,6 +106,7 @@ interface DetailsRow {
   readonly replayed_age_ms: string | null;
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
+  readonly durability_notice: string | null;
   readonly pending_restart: readonly string[];
   readonly has_logical_slots: boolean;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
@@ -191,6 +195,7 @@ async function readDetails(
     replayedAgeMs: details.replayed_age_ms === null ? null : Math.max(0, Number(details.replayed_age_ms)),
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
+    durability: durabilityIn(details.durability_notice),
     pendingRestart: details.pending_restart,
     hasLogicalSlots: details.has_logical_slots,
     diskNotices: details.disk_notices ?? [],

@@ -32,7 +32,7 @@ function headline(status: ClusterStatus, noMaster: string): string {
   const who = isActing
     ? `master ${status.master}${isUnattended ? ' (no worker)' : ''}`
     : `${noMaster} (last: ${status.master ?? 'none'})`;
-  return `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed`;
+  return `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}${status.sync_mode === 'strict' ? ' (strict)' : ''}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed`;
 }
 
 function pipeState(node: NodeStatus): string {

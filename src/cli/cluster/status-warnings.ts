@@ -5,6 +5,7 @@ import type { Registry } from '../../core/model/types.js';
 import { answered, type ClusterPoll, holdsCommits, strangerText, syncOf } from './cluster-poll.js';
 import type { NodeStatus } from './cluster-status.js';
 import { diskFindings } from './disk-findings.js';
+import { strictWaitOf, strictWithoutSync } from './durability.js';
 import type { Forecast } from './forecast.js';
 import { neverPromoted } from './never-promoted.js';
 import { obstacleText } from './obstacles.js';
@@ -15,7 +16,7 @@ import { tooFewSync } from './sync-set.js';
 export function warningsOf(
   cluster: ClusterPoll,
   nodes: readonly NodeStatus[],
-  { obstacles }: Forecast,
+  { obstacles, lagging }: Forecast,
 ): readonly string[] {
   const { registry } = cluster;
   const stranger = strangerText(cluster);
@@ -35,6 +36,7 @@ export function warningsOf(
   for (const obstacle of obstacles)
     if (obstacle.blocks) warnings.push(`failover is blocked: ${obstacleText(obstacle)}`);
     else if (obstacle.cause === 'replay-paused') warnings.push(obstacleText(obstacle));
+  if (lagging !== null) warnings.push(`failover is blocked: ${lagging.text}; ${lagging.mend}`);
   warnings.push(...notStreamingWarnings(cluster, nodes));
   if (!writable.some((node) => node.name === registry.master))
     for (const node of nodes)
@@ -70,7 +72,9 @@ export function warningsOf(
       `${request.kind} to ${request.target ?? 'the best node'} is ${request.state} (request ${request.id})`,
     );
   const tooFew = tooFewSync(registry);
-  if (holdsCommits(cluster))
+  const strict = strictWaitOf(cluster) ?? strictWithoutSync(cluster);
+  if (strict !== null) warnings.push(`${strict.text}; ${strict.mend}`);
+  else if (holdsCommits(cluster))
     warnings.push(`commits on ${registry.master} wait until a majority of the nodes stream from it`);
   else if (syncOf(registry) === 'degraded')
     warnings.push('synchronous replication is degraded: no synchronous standby is connected');

@@ -3,6 +3,7 @@
  * be.
  */
 
+import { formatBytes } from '../../text/bytes.js';
 import type { Finding } from '../cluster/finding.js';
 import { type Forecast, forecastOf, outageLines } from '../cluster/forecast.js';
 import { pollLogical, slotRisks } from '../cluster/logical-findings.js';
@@ -95,8 +96,20 @@ function requirements(forecast: Forecast): readonly string[] {
   return [
     `Votes: ${votes.needed} of ${votes.voters} needed${available(votes.reachable)}.`,
     `Acknowledged commits: ${commitsText(forecast)}${forecast.commits.sync === 'on' ? available(forecast.commits.present) : ''}.`,
+    ...durabilityLines(forecast),
     ...(needed.size === 0 ? [] : [`The election depends on ${[...needed].join(', ')}.`]),
   ];
+}
+
+function durabilityLines({ commits }: Forecast): readonly string[] {
+  const { sync, sync_mode: mode, max_failover_lag_bytes: limit } = commits;
+  if (sync !== 'off')
+    return mode === 'strict' ? ['sync_mode is strict: without a synchronous standby, commits wait.'] : [];
+  return limit === null
+    ? []
+    : [
+        `max_failover_lag is ${formatBytes(limit)}: a node that is further behind is not promoted automatically.`,
+      ];
 }
 
 function commitsText({ commits, master }: Forecast): string {

@@ -24,6 +24,7 @@ import {
   pollCluster,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
+import { durabilityOf } from '../cluster/durability.js';
 import { type Forecast, forecastOf, pausedText } from '../cluster/forecast.js';
 import { missingCommitsText } from '../cluster/missing-commits.js';
 import { neverPromoted } from '../cluster/never-promoted.js';
@@ -67,6 +68,8 @@ interface Outlook {
    * degraded.
    */
   readonly loses_sync: boolean;
+  /** True if commits then wait for a standby, because the target has sync_mode = strict. */
+  readonly commits_wait: boolean;
   readonly needs_acceptance: boolean;
 }
 
@@ -174,12 +177,14 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
   // A voter with an obstacle is reachable, so it is not removed.
   const answering = new Set(obstacles.filter(({ blocks }) => blocks).map((one) => one.node)).size;
   const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
-  // Priority 0 and a pause only prevent automatic promotion. Overriding them loses no data.
-  const harmless = [neverPromoted(cluster)?.text, pausedText];
+  // Priority 0, a pause and max_failover_lag only prevent automatic promotion. None of them guards a commit
+  // that synchronous replication has confirmed.
+  const harmless = [neverPromoted(cluster)?.text, pausedText, forecast.lagging?.text];
   const lacksCommits = missingCommitsText(cluster, node.voter.name);
   const isLoss =
     majorityLost || lacksCommits !== null || forecast.blocked_by.some((block) => !harmless.includes(block));
   const unfenced = unfencedMaster(cluster, isLoss);
+  const losesSync = cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null);
   return {
     target: node.voter.name,
     epoch: forecast.epoch,
@@ -192,7 +197,8 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
     obstacles,
     lacks_commits: lacksCommits,
     unfenced,
-    loses_sync: cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null),
+    loses_sync: losesSync,
+    commits_wait: losesSync && durabilityOf(cluster, node.voter.name)?.syncMode === 'strict',
     needs_acceptance: isLoss || unfenced !== null,
   };
 }
@@ -234,7 +240,11 @@ function linesOf(outlook: Outlook): readonly string[] {
     lines.push(
       `No majority: ${gone.join(', ')} would be removed from the cluster. Never start them with their old data while they cannot reach ${target}: they could form a majority and elect a second master.`,
     );
-  if (outlook.loses_sync)
+  if (outlook.commits_wait)
+    lines.push(
+      `No standby is left and sync_mode is strict: commits would wait until a standby is added, or until pgkeeper set pg_keeper.sync_mode=auto.`,
+    );
+  else if (outlook.loses_sync)
     lines.push(`No standby is left: new commits would be on ${target} alone, until a standby is added.`);
   return lines.map((line) => wrapped(line, '  '));
 }

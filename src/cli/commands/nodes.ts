@@ -11,6 +11,7 @@ import { classifyFailure } from '../../postgres/failure.js';
 import { nodeNameProblem } from '../../settings/check.js';
 import { parseDuration } from '../../text/duration.js';
 import { pollCluster } from '../cluster/cluster-poll.js';
+import { strictWaitOf } from '../cluster/durability.js';
 import { onMaster } from '../cluster/on-master.js';
 import { twoNodesText } from '../cluster/quorum.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
@@ -85,7 +86,7 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
     }
     const waited = options.wait ? await waitForVote(client, node, false, timeoutMs) : 'not-waited';
     const code = finish({ node, registered: false, voting: waited !== 'done' }, waited, options);
-    await warnOfTwoNodes(session);
+    await warnAfterRemoval(session);
     return code;
   });
 }
@@ -100,7 +101,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
       ]);
     const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
     const code = finish({ node: name, registered: false, voting: waited !== 'done' }, waited, options);
-    await warnOfTwoNodes(session);
+    await warnAfterRemoval(session);
     const { rows } = await client.query<{ id: string }>(
       'select system_identifier::text as id from pg_control_system()',
     );
@@ -112,10 +113,13 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
 }
 
 /** The voter is already removed at this point, so a failed poll does not fail the command. */
-async function warnOfTwoNodes(session: Session): Promise<void> {
+async function warnAfterRemoval(session: Session): Promise<void> {
   const cluster = await pollCluster(session).catch(() => null);
-  const text = cluster === null ? null : twoNodesText(cluster);
+  if (cluster === null) return;
+  const text = twoNodesText(cluster);
   if (text !== null) say(`warning: ${text} (pgkeeper add-witness NAME CONNINFO)`);
+  const wait = strictWaitOf(cluster);
+  if (wait !== null) say(`warning: ${wait.text}; ${wait.mend}`);
 }
 
 /** Points to the other del- command if the name belongs to the other kind of voter. */

@@ -10,6 +10,7 @@ import { goOnWithoutReader, lineStyleOf } from '../../log-lines.js';
 import { createLogger, decisionLog, type Logger } from '../../logging.js';
 import type { Emit, Ports } from '../../ports.js';
 import { DiskNotices } from '../../postgres/disk-notices.js';
+import { DurabilityNotice } from '../../postgres/durability-notice.js';
 import { PostgresNotifications } from '../../postgres/notifications.js';
 import { PgBouncerPools } from '../../postgres/pools.js';
 import { PostgresProbe } from '../../postgres/probe.js';
@@ -81,6 +82,11 @@ class Daemon {
   readonly #http: HttpService;
   readonly #roleHook: RoleHook;
   readonly #eventHook: EventHook;
+  readonly #durabilityNotice = new DurabilityNotice(() => ({
+    ...this.#settings,
+    blockingLag:
+      this.#settings.maxFailoverLagBytes === null ? null : (this.#worker.view().blockingLag ?? null),
+  }));
   readonly #tally = new DecisionTally();
   #diskProbe: DiskProbe | null = null;
   #restarts: RestartService | null = null;
@@ -276,6 +282,7 @@ class Daemon {
         if (this.#stopping) return;
         this.#stopping = true;
         this.#upkeep.stop();
+        this.#durabilityNotice.stop();
         this.#http.configure(null);
         this.#diskProbe?.stop();
         endWatch();
@@ -310,6 +317,7 @@ class Daemon {
       this.#logger.info(shownSettings(this.#settings), `settings: T = ${this.#failoverMs()} ms`);
       this.#worker.start();
       this.#upkeep.start();
+      this.#durabilityNotice.start();
       this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
       const endWatch = this.#service.watch(() => this.#worker.takesTurns());

@@ -40,6 +40,7 @@ import {
   holdMeanwhile,
   isFresh,
 } from './election-round.js';
+import { lagsTooFar } from './failover-lag.js';
 import { freezeOne } from './freeze-node.js';
 import { won } from './new-master.js';
 import { hidesNewerRow, leadsNowhere, tellsOfEpochs } from './overtaken.js';
@@ -150,6 +151,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));
   const formerHere = formerMasterIsHere(k, e, registry, here);
   if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, obs)) return;
+  if (!formerHere && lagsTooFar(k, turn, e, registry, obs)) return;
   const verdict = restriction(registry, here, formerHere);
   if (!verdict.satisfied && !e.lossAccepted) {
     const awaited = verdict.awaited.join(', ');

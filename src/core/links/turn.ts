@@ -57,6 +57,7 @@ const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'election-aborted',
   'election-blocked',
   'election-left-behind',
+  'election-lagging',
   'no-majority',
   'votes-held',
   'votes-refused',

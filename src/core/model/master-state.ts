@@ -50,6 +50,8 @@ export interface Master {
   /** Last time each node was seen streaming from us, and how far it had flushed then. */
   readonly streamingAt: Map<string, number>;
   readonly flushedTo: Map<string, Lsn>;
+  /** The standbys that are far behind, or were until less than T ago (replication/lagging-members.ts). */
+  readonly lagging: Map<string, Lagging>;
   /**
    * Since when each non-streaming node has been waiting for a rewind or copy, as far as this master knows.
    */
@@ -62,6 +64,8 @@ export interface Master {
   /** When the lease was due to expire, as computed while it was last held. */
   leaseUntil: number;
   async: boolean;
+  /** What was last logged about strict mode; null = nothing is wrong. */
+  saidStrict: 'commits-wait' | 'strict-without-sync' | null;
   fenceCleared: boolean;
   /**
    * The version of the paused cluster state with which this node became master; null = there was no pause.
@@ -72,6 +76,13 @@ export interface Master {
     readonly nodes: readonly Voter[];
     readonly wish: Wish | WishProblem;
   } | null;
+}
+
+export interface Lagging {
+  /** The standby has been far behind for T. */
+  isBehind: boolean;
+  /** Since when every poll has contradicted `isBehind`; null = the last poll agreed. */
+  contradictedSince: number | null;
 }
 
 /** Tracks a cluster state that may not be relied on yet (replication/confirmation.ts). */

@@ -87,6 +87,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     walProgress: null,
     diskStallLoggedAt: Number.NEGATIVE_INFINITY,
     masterLostWalIn: null,
+    masterPosition: null,
+    blockingLag: null,
     fencingRuns: false,
     forced: null,
   };

@@ -56,6 +56,8 @@ export const reasons = {
     'not promoted, because commits could be lost: {need} of the synchronous standbys {members} must take part, and only {have} did; waiting for {awaited}',
   'election-left-behind':
     'not promoted: the master went on without this node (witness {witness} has cluster state {theirs}, this node has {ours}); waiting for {awaited}',
+  'election-lagging':
+    'not promoted: max_failover_lag is {limit} bytes, and {why}; waiting for {awaited}, or for pgkeeper failover',
   'election-outwaits':
     '{master} may not know yet that it has lost its votes; waiting {waitMs} ms for its lease to expire',
   'election-rivals':
@@ -112,6 +114,14 @@ export const reasons = {
   'went-async':
     'synchronous replication is degraded: {wished} standby(s) configured, {alive} available; commits no longer wait for a standby',
   'back-to-sync': 'synchronous replication is restored: {to}',
+  'commits-wait':
+    'no synchronous standby is available and sync_mode is strict, so commits wait; bring back a standby, or run pgkeeper set pg_keeper.sync_mode=auto',
+  'commits-resumed': 'commits no longer wait for a missing standby: {why}',
+  'strict-without-sync':
+    'sync_mode = strict has no effect, because synchronous replication is not configured; set synchronous_standby_names or pg_keeper.auto_sync',
+  'standby-behind':
+    '{voter} has been at least 16 MB behind for {forMs} ms; it is no synchronous standby while others can take its place',
+  'standby-caught-up': '{voter} has caught up, and may be a synchronous standby again',
   'voter-added': '{voter} is a voter now: {voters} voters, {needed} make a majority',
   'voter-removed': '{voter} is no longer a voter: {voters} voters, {needed} make a majority',
   'node-following': '{voter} follows this node',
@@ -193,6 +203,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'votes-refused',
   'election-blocked',
   'election-left-behind',
+  'election-lagging',
   'witness-changed',
   'lease-lapsed',
   'claim-failed',
@@ -204,6 +215,9 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'sync-wish-unknown',
   'sync-change-abandoned',
   'went-async',
+  'commits-wait',
+  'strict-without-sync',
+  'standby-behind',
   'node-lost',
   'leftover-held',
   'two-nodes',

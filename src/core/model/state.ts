@@ -323,6 +323,10 @@ export interface Keeper {
   diskStallLoggedAt: number;
   /** The epoch whose master was seen to lack WAL of its own (election/lost-wal.ts). */
   masterLostWalIn: number | null;
+  /** The end of the master's WAL at its last poll; null = unknown or outdated (election/failover-lag.ts). */
+  masterPosition: { readonly promotionId: string | null; readonly lsn: Lsn; readonly at: number } | null;
+  /** max_failover_lag has stopped this node's last election. `bytes` is null if the lag is unknown. */
+  blockingLag: { readonly bytes: number | null } | null;
   /** fencing_command is running, for this election or an earlier one. */
   fencingRuns: boolean;
   /** For one forced election: the cluster state without the voters that the operator gave up; null = none. */

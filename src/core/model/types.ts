@@ -214,6 +214,10 @@ export interface CoreSettings {
   readonly fastFailover: boolean;
   /** If the files do not set synchronous_standby_names, it follows the voters (sync-plan.ts). */
   readonly autoSync?: boolean;
+  /** strict: a master without a synchronous standby makes commits wait (replication/strict-mode.ts). */
+  readonly syncMode?: 'auto' | 'strict' | undefined;
+  /** With sync off, the most WAL that a node may lack to be promoted automatically; missing = no limit. */
+  readonly maxFailoverLagBytes?: number | undefined;
   readonly quorum: 'auto' | 'strict';
   readonly priority: number;
   readonly startupGraceMs: number;
@@ -222,6 +226,10 @@ export interface CoreSettings {
   readonly poolPauseMs: number;
   /** Seed of the worker's random pauses. */
   readonly seed: number;
+}
+
+export function isStrict(settings: CoreSettings): boolean {
+  return settings.syncMode === 'strict';
 }
 
 /** T: the failover time users configured. */

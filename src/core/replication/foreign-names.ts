@@ -1,7 +1,7 @@
 /**
  * Handles a synchronous_standby_names that names no registered node: a pg_receivewal, or a mistake. No
  * failover relies on it, and the cluster state says that sync is off. The value stays in force while those
- * clients stream. As with any standby, commits wait for them for at most T.
+ * clients stream. As with any standby, commits wait for them for at most T, unless sync_mode is strict.
  */
 
 import { isSameName, parseStandbyNames, type StandbyNames } from '../formats/standby-names.js';
@@ -10,7 +10,7 @@ import { due, isIdle, send, type Turn } from '../links/turn.js';
 import type { Master } from '../model/master-state.js';
 import { replicaNamed } from '../model/replicas.js';
 import type { Keeper } from '../model/state.js';
-import { failoverTimeMs, type Observation } from '../model/types.js';
+import { failoverTimeMs, isStrict, type Observation } from '../model/types.js';
 
 export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
   const own = ownLink(k);
@@ -21,7 +21,7 @@ export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Obs
   if (wishText === null || !filesWork || !isIdle(own) || (obs.names !== '' && obs.names !== wishText)) return;
   const parsed = parseStandbyNames(wishText);
   if (parsed.kind !== 'parsed' || parsed.value.names.length === 0) return;
-  const isServed = streamsEnough(k, parsed.value, obs);
+  const isServed = isStrict(k.settings) || streamsEnough(k, parsed.value, obs);
   m.unservedSince = isServed ? null : (m.unservedSince ?? k.now);
   if (isServed !== (obs.names === '')) return;
   if (m.unservedSince !== null && !due(k, turn, m.unservedSince + failoverTimeMs(k.settings))) return;

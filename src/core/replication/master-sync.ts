@@ -10,19 +10,15 @@ import type { Answer } from '../model/events.js';
 import type { Master, Wish } from '../model/master-state.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import {
-  failoverTimeMs,
-  holdNames,
-  isOnThisHistory,
-  type Observation,
-  type Registry,
-} from '../model/types.js';
+import { failoverTimeMs, holdNames, isStrict, type Observation, type Registry } from '../model/types.js';
 import { holdAgain, takeAsWish } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
 import { flushedBy, namesStreaming } from './established.js';
 import { alteredNames, reconcileForeignNames } from './foreign-names.js';
+import { keepsUp, trackLagging, withoutLagging } from './lagging-members.js';
 import { canLeave, isVoter } from './membership.js';
+import { keepAbsentMembers, noteStrictMode } from './strict-mode.js';
 import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
 import {
   configuredNames,
@@ -74,14 +70,15 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
     isTakenDown(k, registry, obs, name) ||
     (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
+  noteStrictMode(k, turn, m, lost);
   const anyLost = registry.syncMembers.some(lost);
   const before = atRest.get(m);
   if (!anyLost && before?.obs === obs && before.registry === registry && before.wish === wish) return;
-  const desired = desiredSync(syncRowOf(registry), wish, {
+  const available = desiredSync(syncRowOf(registry), wish, {
     streams: (name) =>
       mayJoin(k, m, registry, name) &&
       namesStreaming(k).has(name) &&
-      streams(obs, name) &&
+      keepsUp(obs, name) &&
       !lost(name) &&
       !mayHaveMissedBranch(k, name) &&
       (!isOnEarlierTimeline(k, name) || flushedBy(k, m.establishedLsn).has(name)) &&
@@ -89,6 +86,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     lost,
     registered: (name) => registry.nodes.some((node) => node.name === name),
   });
+  const desired = keepAbsentMembers(k, registry, wish, withoutLagging(m, obs, registry, available));
   if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, obs, wish)) return;
   if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
     return;
@@ -153,18 +151,6 @@ function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
   return streamsFrom(link.obs, self) && obs.replication.filter((row) => row.name === name).length === 1;
 }
 
-/** True if the standby streams and lags so little that waiting for it under the commit hold is short. */
-function streams(obs: Observation, name: string): boolean {
-  const near = 16n * 1024n * 1024n;
-  return obs.replication.some(
-    (row) =>
-      row.name === name &&
-      isOnThisHistory(row) &&
-      row.flushLsn !== null &&
-      obs.received - row.flushLsn < near,
-  );
-}
-
 /**
  * True if a standby shows no WAL receiver. After its restart, pg_stat_replication may still list its old
  * connection. That entry would make it a member of R, and the next election would have to wait for it.
@@ -189,8 +175,8 @@ function restoreNames(
   registry: Registry,
   wish: Wish,
 ): boolean {
-  const expected = namesForRow(registry, wish.method);
-  if (obs.names === expected && !k.namesInDoubt) {
+  const expected = namesForRow(registry, wish.method, k.settings);
+  if (obs.names === expected && (!k.namesInDoubt || expected === holdNames)) {
     // With sync off, the setting belongs to the operator again, as if sync had never been on.
     m.appliedNames = isManaged(registry) ? expected : null;
     return false;
@@ -225,8 +211,10 @@ function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | nu
   if (wish.kind === 'wish' && !namesNobody(wish)) return wish;
   const kept = resolveWish(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);
   const isKept = kept.kind === 'wish' && kept.members.length > 0;
-  // Every node that the setting named was removed. Sync is then off, and any node may become master.
-  if (wish.kind === 'wish' && isManaged(registry) && !isKept) return { ...noWish, text: wish.text };
+  // Every node that the setting named was removed. Sync is then off, and any node may become master. In strict
+  // mode commits wait for a new standby instead.
+  if (wish.kind === 'wish' && isManaged(registry) && !isKept)
+    return isStrict(k.settings) ? wish : { ...noWish, text: wish.text };
   if (m.refusedWish !== m.wishText) {
     m.refusedWish = m.wishText;
     const why = wish.kind === 'refused' ? wish.why : 'it names no registered node';
@@ -243,7 +231,7 @@ function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | nu
 function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   if (m.establishedVersion !== registry.version) return;
   const isAsync = registry.syncWished > 0 && registry.syncNeeded === 0 && registry.syncMembers.length > 0;
-  if (isAsync === m.async) return;
+  if (isAsync === m.async || (isAsync && isStrict(k.settings))) return;
   m.async = isAsync;
   if (registry.syncWished === 0) return;
   if (isAsync) note(k, turn, 'went-async', { wished: registry.syncWished, alive: 0 });
@@ -263,6 +251,7 @@ function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
 export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): void {
   if (arrived.voter !== k.settings.name) return;
   const { answer } = arrived;
+  if (answer.kind === 'observed') trackLagging(k, turn, m, answer.observation);
   if (answer.kind === 'wish') m.filesWork = answer.readable;
   if (answer.kind === 'wish' && (answer.readable || m.wishText === null)) ingestWish(k, turn, m, answer);
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {

@@ -106,7 +106,10 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
     enter(change, 'apply');
     walkSyncChange(k, turn, master, wish);
   } else if (change.phase === 'apply' && !change.sent) {
-    change.sent = send(k, turn, link, { kind: 'set-names', names: namesFor(change.target, wish.method) });
+    change.sent = send(k, turn, link, {
+      kind: 'set-names',
+      names: namesFor(change.target, wish.method, k.settings),
+    });
   }
 }
 

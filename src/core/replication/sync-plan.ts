@@ -15,7 +15,7 @@ import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/st
 import type { SyncRow } from '../model/effects.js';
 import type { Wish, WishProblem } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
-import { holdNames, type Registry, type Voter } from '../model/types.js';
+import { type CoreSettings, holdNames, isStrict, type Registry, type Voter } from '../model/types.js';
 
 export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
 
@@ -30,7 +30,7 @@ export function neededForMinority({ voters }: Registry): number {
 
 /**
  * The synchronous_standby_names of the configuration files. If they have none, auto_sync supplies one as soon
- * as a standby votes.
+ * as a standby votes. In strict mode that value outlasts the last standby.
  */
 export function configuredNames({ settings, registry }: Keeper, file: string | null): string | null {
   if (file !== null || settings.autoSync !== true || registry === null) return file;
@@ -38,7 +38,8 @@ export function configuredNames({ settings, registry }: Keeper, file: string | n
   const stays = ({ kind, name }: Voter) =>
     kind === 'node' && registry.nodes.some((node) => node.name === name);
   const hasStandby = registry.voters.filter(stays).length > 1;
-  return hasStandby ? `ANY ${neededForMinority(registry)} (*)` : null;
+  const isKept = isStrict(settings) && registry.syncWished > 0;
+  return hasStandby || isKept ? `ANY ${neededForMinority(registry)} (*)` : null;
 }
 
 /**
@@ -105,20 +106,23 @@ export function syncRowOf(registry: Registry): SyncRow {
   };
 }
 
-/** The master's synchronous_standby_names for a cluster state. Empty when sync is degraded or off. */
-export function namesFor(row: SyncRow, method: Wish['method']): string {
-  if (row.needed === 0) return '';
+/**
+ * The master's synchronous_standby_names for a cluster state. It is empty when sync is off or degraded, except
+ * that strict mode holds the commits of a degraded cluster.
+ */
+export function namesFor(row: SyncRow, method: Wish['method'], settings: CoreSettings): string {
+  if (row.needed === 0) return row.wished > 0 && isStrict(settings) ? holdNames : '';
   return formatStandbyNames({ method, needed: row.needed, names: row.members });
 }
 
 /** A cache for namesForRow, which a master calls in every step. */
 const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; readonly names: string }>();
 
-export function namesForRow(registry: Registry, method: Wish['method']): string {
-  if (registry.syncNeeded === 0) return '';
+export function namesForRow(registry: Registry, method: Wish['method'], settings: CoreSettings): string {
+  if (registry.syncNeeded === 0) return namesFor(syncRowOf(registry), method, settings);
   const known = namesOfRow.get(registry);
   if (known?.method === method) return known.names;
-  const names = namesFor(syncRowOf(registry), method);
+  const names = namesFor(syncRowOf(registry), method, settings);
   namesOfRow.set(registry, { method, names });
   return names;
 }

@@ -7,6 +7,7 @@
  * S3: An established cluster state is never lost.
  * S4: The server enforces at least the stored R and k, and every acknowledged commit is on k members of R.
  * S5: Histories never merge.
+ * S6: In strict mode, no commit is acknowledged without a standby.
  *
  * runs/run.ts checks L1, and L2 at the end of a run.
  */
@@ -43,6 +44,8 @@ export class Checkers implements ServerWatcher {
   stopAtFirst = false;
   /** Only faults that the cluster must survive occur, so any promotion violates L2. */
   steady = false;
+  /** Every worker has had sync_mode = strict since sync was switched on. */
+  isStrict = false;
   readonly reigns: AcknowledgingSpan[] = [];
   /** Counts the losses that sync off permits, and the overlaps that a documented limit excuses. */
   allowedLosses = 0;
@@ -208,6 +211,7 @@ export class Checkers implements ServerWatcher {
     }
     branch.acked = Math.max(branch.acked, lsn);
     this.#acked.add(branch);
+    this.#checkStrict(server, lsn);
     this.#checkSetting(server, by);
     this.#checkMembers(server, lsn, 'when it was acknowledged');
   }
@@ -314,6 +318,21 @@ export class Checkers implements ServerWatcher {
     }
     // No election may use a history that lacks the newest established cluster state. S3 checks that.
     return newest === null ? rows : [];
+  }
+
+  /** S6: while every cluster state that may be in force desires sync, another node has the commit. */
+  #checkStrict(server: Server, lsn: number): void {
+    if (!this.isStrict || this.established === null) return;
+    const rows = [this.established.row, ...this.#rowsInForce(server)];
+    if (rows.some(({ syncWished }) => syncWished === 0)) return;
+    const isOnStandby = rows
+      .flatMap(({ nodes, voters }) => [...nodes, ...voters])
+      .some(({ name, kind }) => {
+        const other = kind === 'node' ? this.#serverNamed(name) : undefined;
+        return other !== undefined && other !== server && holds(other.branch, other.end, server.branch, lsn);
+      });
+    // This holds for two nodes without a witness too.
+    if (!isOnStandby) this.violate('S6', `${server.name} acknowledged commit ${lsn}, which no standby has`);
   }
 
   /** S4 on the disks: every commit acknowledged so far is on at least k members of R. */

@@ -84,6 +84,7 @@ export class Cluster implements Surroundings {
       },
       (name) => this.#servers.get(name),
     );
+    this.watcher.isStrict = topology.settings.syncMode === 'strict';
     const first = this.newBranch(1, null, 0, 'n1');
     first.tip = 1000;
     const watcher = {
@@ -206,6 +207,13 @@ export class Cluster implements Surroundings {
       this.world.after(this.world.random.between(0, 2000), () => host.startWorker());
     }
     this.startWriters();
+  }
+
+  /** The operator's way out of strict mode, on every node. */
+  endStrictMode(): void {
+    this.world.say('operator', 'sync_mode = auto');
+    this.watcher.isStrict = false;
+    for (const host of this.hosts) host.changeSettings({ syncMode: 'auto' });
   }
 
   startWriters(): void {

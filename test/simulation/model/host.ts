@@ -187,6 +187,14 @@ export class Host implements Machine {
     }
   }
 
+  /** Changes settings of the worker, as an edit of its configuration and a reload do. */
+  changeSettings(changes: Partial<CoreSettings>): void {
+    this.settings = { ...this.settings, ...changes };
+    const { worker } = this;
+    const settings = shapedSettings(this.settings, this.goesBy ?? this.name, 1);
+    if (worker !== null) this.run(() => worker.changeSettings(settings));
+  }
+
   #ports(emit: Emit): Ports {
     const { generation } = this;
     const guarded: Emit = (event: KeeperEvent) => {

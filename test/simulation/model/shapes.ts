@@ -68,6 +68,8 @@ export function shapedSettings(
     keepaliveCount: settings.keepaliveCount,
     leaseTtlMs: settings.leaseTtlMs,
     fastFailover: settings.fastFailover,
+    syncMode: settings.syncMode,
+    maxFailoverLagBytes: settings.maxFailoverLagBytes,
     quorum: settings.quorum,
     priority: settings.priority,
     startupGraceMs: settings.startupGraceMs,

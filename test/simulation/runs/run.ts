@@ -99,9 +99,16 @@ export function topologyOf(seed: number): Topology {
   };
 }
 
+/** One cluster of five is strict. Runs with a topology of their own, such as those of mutations, are not. */
+function withSyncMode(topology: Topology, random: Random): Topology {
+  return random.chance(0.2)
+    ? { ...topology, settings: { ...topology.settings, syncMode: 'strict' } }
+    : topology;
+}
+
 export function run(options: RunOptions): RunResult {
   const { seed } = options;
-  const topology = options.topology ?? topologyOf(seed);
+  const topology = options.topology ?? withSyncMode(topologyOf(seed), new Random(seed, 31));
   const cluster = new ClusterClass(topology, seed, options.workerClass, options.recording ?? false);
   // Use separate random streams, so that these choices do not change the others.
   const clientsNotify = new Random(seed, 6).chance(0.25);
@@ -191,6 +198,7 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
   while (world.now < healed + healthyBoundMs + graceMs && healthyAt < 0 && watcher.violations.length === 0) {
     cluster.hurry(step);
     endPlannedWork(cluster);
+    if (watcher.isStrict && listsNoStandby(cluster)) cluster.endStrictMode();
     world.runUntil(world.now + step);
     const writes = watcher.lastAcknowledged > world.now - step - 4000 && watcher.lastAcknowledged > healed;
     // A paused master continues without a majority, but cannot end the pause without one.
@@ -265,6 +273,14 @@ function repairAsOperator(cluster: Cluster): void {
     server.alterSystem({ fenced: false, primaryConninfo: '' });
     server.start();
   }
+}
+
+/** Whether operators have removed every standby that the master lists. In strict mode, commits then wait for ever. */
+function listsNoStandby({ writable: [master] }: Cluster): boolean {
+  const row = master?.server.row ?? null;
+  if (row === null || row.syncWished === 0) return false;
+  const { names } = syncSetting(row.syncWish);
+  return !row.nodes.some(({ name }) => name !== row.master && names.includes(name));
 }
 
 function isPaused(cluster: Cluster): boolean {

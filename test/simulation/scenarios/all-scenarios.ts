@@ -54,6 +54,7 @@ import { returningMasters } from './4-epochs-move-forward/returning-masters.js';
 import { changedSettings } from './5-joint-configuration/changed-settings.js';
 import { editedSettings } from './5-joint-configuration/edited-settings.js';
 import { emptiedStandbyNames } from './5-joint-configuration/emptied-standby-names.js';
+import { laggingMembers } from './5-joint-configuration/lagging-members.js';
 import { lockedRegistry } from './5-joint-configuration/locked-registry.js';
 import { masterWorkerRestarts } from './5-joint-configuration/master-worker-restarts.js';
 import { misleadingWalsenders } from './5-joint-configuration/misleading-walsenders.js';
@@ -62,11 +63,13 @@ import { nodesWithoutVote } from './5-joint-configuration/nodes-without-vote.js'
 import { outdatedVoterSets } from './5-joint-configuration/outdated-voter-sets.js';
 import { syncSetChanges } from './5-joint-configuration/sync-set-changes.js';
 import { voterChanges } from './5-joint-configuration/voter-changes.js';
+import { failoverLag } from './6-no-lost-commit/failover-lag.js';
 import { manualPromotions } from './6-no-lost-commit/manual-promotions.js';
 import { newerClusterStates } from './6-no-lost-commit/newer-cluster-states.js';
 import { outdatedClusterStates } from './6-no-lost-commit/outdated-cluster-states.js';
 import { slowReplay } from './6-no-lost-commit/slow-replay.js';
 import { standbysWithOwnWal } from './6-no-lost-commit/standbys-with-own-wal.js';
+import { strictMode } from './6-no-lost-commit/strict-mode.js';
 import { bypassedPromotions } from './7-separate-histories/bypassed-promotions.js';
 import { lostEpochs } from './7-separate-histories/lost-epochs.js';
 import { restoredMasters } from './7-separate-histories/restored-masters.js';
@@ -147,6 +150,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...changedSettings,
     ...editedSettings,
     ...emptiedStandbyNames,
+    ...laggingMembers,
     ...lockedRegistry,
     ...masterWorkerRestarts,
     ...misleadingWalsenders,
@@ -157,11 +161,13 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...voterChanges,
   ],
   '6-no-lost-commit': [
+    ...failoverLag,
     ...manualPromotions,
     ...newerClusterStates,
     ...outdatedClusterStates,
     ...slowReplay,
     ...standbysWithOwnWal,
+    ...strictMode,
   ],
   '7-separate-histories': [...bypassedPromotions, ...lostEpochs, ...restoredMasters, ...timelineOrigins],
   liveness: [

@@ -11,12 +11,14 @@ import { formatDuration } from '../../../text/duration.js';
 import { clusterNamesOf } from '../../cluster/cluster-name.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
+import { durabilityFindings } from './durability.js';
 import type { ServerFacts } from './facts.js';
 
 export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   return [
     ...timeFindings(cluster),
     ...wishFindings(cluster, facts),
+    ...durabilityFindings(cluster),
     ...consoleFindings(cluster),
     ...nameFindings(cluster),
     ...clientFindings(cluster, facts),

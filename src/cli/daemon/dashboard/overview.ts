@@ -5,6 +5,7 @@ import { formatBytes } from '../../../text/bytes.js';
 import { formatDuration } from '../../../text/duration.js';
 import { type ClusterPoll, holdsCommits } from '../../cluster/cluster-poll.js';
 import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../cluster/cluster-status.js';
+import { strictWaitOf } from '../../cluster/durability.js';
 import { type Forecast, forecastOf } from '../../cluster/forecast.js';
 import { replicaTroubles, senderOf } from '../../cluster/replica-status.js';
 import { statusOf } from '../../commands/status.js';
@@ -18,7 +19,7 @@ const farBehindBytes = 128 * 1024 * 1024;
 export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { readonly cluster: Cluster } {
   const status = statusOf(poll);
   const forecast = forecastOf(poll);
-  const isHolding = holdsCommits(poll);
+  const isHolding = holdsCommits(poll) || strictWaitOf(poll) !== null;
   // The forecast repeats some warnings of `status`.
   const further = forecast.warnings.filter((text) => !status.warnings.some((known) => known.includes(text)));
   const cluster: Cluster = {

@@ -1,0 +1,51 @@
+/**
+ * sync_mode = strict: the master never acknowledges a commit alone while sync is configured.
+ *
+ * The guarantee rests on one rule, in `namesFor`: where a degraded master would empty
+ * synchronous_standby_names, it sets the commit hold. The cluster state changes as in any other cluster, so
+ * elections need not know the mode. This file avoids k = 0 where it can, and reports why commits wait.
+ */
+
+import { isReplaced } from '../history/same-voter.js';
+import { linkOf } from '../links/links.js';
+import { note, type Turn } from '../links/turn.js';
+import type { SyncRow } from '../model/effects.js';
+import type { Master, Wish } from '../model/master-state.js';
+import type { Keeper } from '../model/state.js';
+import { failoverTimeMs, isStrict, type Registry } from '../model/types.js';
+
+/**
+ * Keeps R and k instead of degrading, while the last members are merely away. Commits wait either way, but
+ * the promise stays true, so a member that returns can replace a master that was lost meanwhile.
+ *
+ * A member that has answered for T without streaming leaves R as usual. It may need a rewind or a copy, and
+ * may not be listed during that.
+ */
+export function keepAbsentMembers(k: Keeper, registry: Registry, wish: Wish, desired: SyncRow): SyncRow {
+  const { syncMembers: members, syncNeeded: needed } = registry;
+  if (!isStrict(k.settings) || desired.needed > 0 || needed === 0 || needed > wish.needed) return desired;
+  const isAway = (name: string) => {
+    const link = linkOf(k, name);
+    if (link === undefined || !wish.members.includes(name) || isReplaced(registry, name)) return false;
+    return link.session !== 'open' || k.now - link.openedAt < failoverTimeMs(k.settings);
+  };
+  return members.every(isAway) ? { ...desired, members, needed } : desired;
+}
+
+/** Logs when commits begin and cease to wait for a missing standby, and when strict mode has no effect. */
+export function noteStrictMode(k: Keeper, turn: Turn, m: Master, lost: (name: string) => boolean): void {
+  const problem = isStrict(k.settings) ? problemOf(k, m, lost) : null;
+  if (problem === m.saidStrict) return;
+  if (m.saidStrict === 'commits-wait')
+    note(k, turn, 'commits-resumed', {
+      why: isStrict(k.settings) && problem === null ? 'a standby is back' : 'the settings have changed',
+    });
+  if (problem !== null) note(k, turn, problem);
+  m.saidStrict = problem;
+}
+
+function problemOf({ registry }: Keeper, m: Master, lost: (name: string) => boolean): Master['saidStrict'] {
+  if (registry === null) return null;
+  if (registry.syncWished === 0) return m.wishText === '' ? 'strict-without-sync' : null;
+  return registry.syncNeeded === 0 || registry.syncMembers.every(lost) ? 'commits-wait' : null;
+}
