@@ -4,7 +4,7 @@ import { isOnThisHistory } from '../../core/model/types.js';
 import { resolveWish } from '../../core/replication/sync-plan.js';
 import type { Durability } from '../../postgres/durability-notice.js';
 import { formatBytes } from '../../text/bytes.js';
-import { answered, type ClusterPoll, holdsCommits, settingsOfNode } from './cluster-poll.js';
+import { answered, type ClusterPoll, settingsOfNode } from './cluster-poll.js';
 import type { Answered } from './server-poll.js';
 
 interface Advice {
@@ -44,7 +44,7 @@ export function strictWaitOf(cluster: ClusterPoll): Advice | null {
         isOnThisHistory(row) &&
         (pollOf(cluster, name) !== null || (row.flushLsn ?? 0n) >= observation.received),
     );
-  if (syncNeeded === 0 ? !holdsCommits(cluster) : syncMembers.some(confirms)) return null;
+  if (syncNeeded === 0 ? observation.names === '' : syncMembers.some(confirms)) return null;
   const wish = resolveWish(syncWish, master ?? '', null, nodes);
   const listed = wish.kind === 'wish' ? wish.members : [];
   const remedy =

@@ -97,6 +97,24 @@ describe('strict mode with two nodes', { concurrency: false }, () => {
     await two.untilAllVote('n1');
   });
 
+  step('pgkeeper set ends the wait for a standby that is connected but flushes nothing', async () => {
+    const [n1, n2] = [two.node('n1'), two.node('n2')];
+    const [{ pid }] = (await n2.server.query('select pid from pg_stat_wal_receiver')) as [{ pid: number }];
+    const since = Date.now();
+    process.kill(pid, 'SIGSTOP');
+    try {
+      await assertCommitsWait(n1, since);
+      await succeed(n1, 'set', 'pg_keeper.sync_mode=auto');
+      await two.untilWriting();
+      await n1.worker.untilDecision('went-async', since);
+    } finally {
+      process.kill(pid, 'SIGCONT');
+    }
+    await two.cluster.untilSettled('n1');
+    await succeed(n1, 'set', 'pg_keeper.sync_mode=strict');
+    await until('the mode is strict', async () => /\(strict\)/.test(await outputOf(n1, 'status')));
+  });
+
   step('commits wait after the last standby is removed, and pgkeeper set ends that', async () => {
     const n1 = two.node('n1');
     const since = Date.now();

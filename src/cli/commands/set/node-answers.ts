@@ -1,5 +1,6 @@
 /** Asks every node what its worker has checked and applied, through the registered conninfos. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { hasFlushed } from '../../../core/model/types.js';
 import { readServerFile } from '../../../postgres/cluster-settings.js';
 import { classifyFailure } from '../../../postgres/failure.js';
 import { KeptSession } from '../../../postgres/kept-session.js';
@@ -12,6 +13,7 @@ import {
   serverPollDeadlineMs,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
+import { strictWaitOf } from '../../cluster/durability.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Session } from '../../connection/session.js';
@@ -96,7 +98,11 @@ function whyAway(cluster: ClusterPoll, name: string): string | null {
   if (state === null) return 'has no running worker';
   if (!/^(master:.*|standby:(connected|ready)|maintenance)$/.test(state)) return `is in the state ${state}`;
   const { master } = cluster.registry;
-  const senders = answered(cluster.nodes.find(({ voter }) => voter.name === master))?.observation.replication;
-  const streams = senders === undefined || name === master || senders.some((row) => row.name === name);
-  return streams ? null : 'does not stream from the master';
+  const source = answered(cluster.nodes.find(({ voter }) => voter.name === master))?.observation;
+  if (source === undefined || name === master) return null;
+  const sender = source.replication.find((row) => row.name === name);
+  if (sender === undefined) return 'does not stream from the master';
+  // The change may be the one that ends the wait, so the standby that causes it must not hold the change up.
+  const isAwaited = strictWaitOf(cluster) !== null && !hasFlushed(sender, source.received);
+  return isAwaited ? 'has not received all WAL of the master' : null;
 }

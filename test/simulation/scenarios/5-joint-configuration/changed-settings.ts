@@ -284,11 +284,7 @@ export const changedSettings: readonly Scenario[] = [
     },
     without: {
       rule: 'sync is off when the standby names include no node any more',
-      replacements: one(
-        'core/replication/master-sync.js',
-        'return { ...noWish, text: wish.text }',
-        'return wish',
-      ),
+      replacements: one('core/replication/master-sync.js', '{ ...noWish, text: wish.text }', 'wish'),
       shows: /^L1: /,
     },
   },

@@ -107,7 +107,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     },
     without: {
       rule: 'a master rewrites its standby names if the files may contain a commit hold',
-      replacements: one('core/replication/master-sync.js', ' && !k.namesInDoubt', ''),
+      replacements: one('core/replication/master-sync.js', '!k.namesInDoubt ||', 'true ||'),
       shows: /^L1: /,
     },
   },
