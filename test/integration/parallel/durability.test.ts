@@ -145,24 +145,22 @@ describe('standbys that fall behind', { concurrency: false }, () => {
 
   step('a slow standby leaves the synchronous set, and returns when it has caught up', async () => {
     const n1 = three.node('n1');
-    // The walsender gets only moments to run. So the standby's position moves, and it never counts as lost.
-    const sql = "select pid from pg_stat_replication where application_name = 'n2'";
-    const [{ pid }] = (await n1.server.query(sql)) as [{ pid: number }];
-    const lagSql = `select from pg_stat_replication where pid = ${pid} and pg_current_wal_lsn() - sent_lsn < 96e6`;
+    // The WAL receiver gets only moments to run. So its position moves, and it never counts as lost.
+    const [{ pid }] = (await three.node('n2').server.query('select pid from pg_stat_wal_receiver')) as [
+      { pid: number },
+    ];
+    const isNearSql = `select from pg_stat_replication
+      where application_name = 'n2' and pg_current_wal_lsn() - flush_lsn < 96e6`;
+    const slowStep = async () => {
+      while ((await n1.server.query(isNearSql)).length > 0) await writeWal(n1, 16);
+      resume(pid);
+      await delay(10);
+      pause(pid);
+      const isReported = n1.worker.decisions().some(({ reason }) => reason === 'standby-behind');
+      return isReported && (await membersOn(n1)) === 'n3';
+    };
     pause(pid);
-    await until(
-      'n2 is reported',
-      async () => {
-        if ((await n1.server.query(lagSql)).length > 0) await writeWal(n1, 32);
-        resume(pid);
-        await delay(2);
-        pause(pid);
-        return n1.worker.decisions().some(({ reason }) => reason === 'standby-behind');
-      },
-      60_000,
-      300,
-    );
-    await until('n2 has left', async () => (await membersOn(n1)) === 'n3');
+    await until('n2 is reported and has left', slowStep, 60_000, 500);
     resume(pid);
     await n1.worker.untilDecision('standby-caught-up');
     await until('n2 is back', async () => (await membersOn(n1)) === 'n2,n3');
