@@ -192,7 +192,9 @@ function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
   }
   // After one second this is not a simple crash, so inspect less often.
   const pauseMs = k.now - role.since < 1000 ? crashPollMs : Math.min(500, k.settings.keepaliveTimeMs / 4);
-  role.retryAt = k.now + pauseMs;
+  // Be back when the silence ends. Otherwise the guard kills a frozen master first, and the log reports a crash.
+  const leftMs = silenceBoundMs(k) - silentMs;
+  role.retryAt = k.now + (role.wasMaster && leftMs > 0 ? Math.min(pauseMs, leftMs) : pauseMs);
   turn.effects.push({ kind: 'inspect-server' });
 }
 
