@@ -5,7 +5,7 @@
  * The worker changes its server only while it holds that server's vote (rule 3). A replica may have been a
  * voter a moment ago, or may be one again before this worker learns of it.
  */
-import { followConninfo, hasOldPassword, isPointedAt } from '../detection/following.js';
+import { followConninfo, hasOldPassword, isPointedAt, usesReplicationHost } from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { ballotText } from '../history/ballot.js';
@@ -79,8 +79,8 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
   const server = serverNamed(k, source.voter);
   if (server === undefined) return false;
   const isOther = isOtherHistory(ours, theirs);
-  if (!isOther && (!isPointedAt(ours, server) || hasOldPassword(ours, server)))
-    return point(k, turn, seen, source);
+  const isCurrent = isPointedAt(ours, server) && usesReplicationHost(ours, server);
+  if (!isOther && (!isCurrent || hasOldPassword(ours, server))) return point(k, turn, seen, source);
   const moves = role.replayedTo !== null && ours.replayed > role.replayedTo;
   role.replayedTo = ours.replayed;
   const lacksPromotion = ours.registry?.promotionId !== theirs.registry?.promotionId;
