@@ -73,7 +73,7 @@ export class LogicalUpkeep {
   #seen: { master: string; slots: readonly LogicalSlot[]; copied: readonly string[] } | null = null;
   #asMaster: readonly string[] = [];
   #stalls: Stalls = new Map();
-  /** Since when this master has had no standby for its consumers to wait for. */
+  /** Since when this master has had no standby that streams. */
   #aloneSince: number | null = null;
 
   constructor(options: LogicalUpkeepOptions) {
@@ -174,11 +174,14 @@ export class LogicalUpkeep {
     const input = { own, others, syncMembers, syncNeeded, physical, stalls: this.#stalls, now, patienceMs };
     const wanted = manages ? awaitedSlots(input) : [];
     // An empty list ends the consumers' protection, so the last standby gets T to come back.
-    this.#aloneSince = manages && wanted.length === 0 ? (this.#aloneSince ?? now) : null;
-    if (this.#aloneSince !== null && now - this.#aloneSince < patienceMs) return;
+    const isAlone = !own.inRecovery && !others.some((name) => own.streams.has(name));
+    this.#aloneSince = isAlone ? (this.#aloneSince ?? now) : null;
+    if (manages && wanted.length === 0 && now - (this.#aloneSince ?? -Infinity) < patienceMs) return;
     const [from, to] = [setting.altered ?? [], wanted].map((names) => names.join(', '));
-    const isInForce = isOperators || setting.names.join(', ') === to;
-    if ((from === to && isInForce) || !this.#options.mayRun()) return;
+    // The reload may have been missed. It is repeated only once, because an error in a file would make it fail.
+    const isPending = !isOperators && from === to && setting.names.join(', ') !== to;
+    const repeats = this.#isNews('reload', isPending ? `to '${to}'` : '');
+    if ((from === to && !repeats) || !this.#options.mayRun()) return;
     await writeAwaitedSlots(client, wanted, deadlineMs);
     if (from !== to) logger.info(`synchronized_standby_slots: changed from '${from}' to '${to}'`);
   }
