@@ -37,7 +37,12 @@ describe('strict mode with two nodes', { concurrency: false }, () => {
   const step = stepsOn(() => two);
 
   before(async () => {
-    const settings = { 'pg_keeper.sync_mode': 'strict', 'pg_keeper.startup_grace': '3s' };
+    // The client gives up on a commit every second, and each leaves a backend that waits.
+    const settings = {
+      'pg_keeper.sync_mode': 'strict',
+      'pg_keeper.startup_grace': '3s',
+      max_connections: '150',
+    };
     two = await FailoverCluster.create({ nodes: 2, syncNames: 'ANY 1 (n1, n2)', settings });
   });
   after(() => two?.remove());

@@ -3,7 +3,7 @@
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
-import { askSwitchover } from '../steps/cluster.js';
+import { insistOnSwitchover } from '../steps/cluster.js';
 import { stallDisk } from '../steps/streams.js';
 
 const limit = 1_000_000;
@@ -116,7 +116,7 @@ export const failoverLag: readonly Scenario[] = [
     why: 'the limit must not cause an outage',
     setting,
     script(stage) {
-      askSwitchover(stage, 'n2');
+      insistOnSwitchover(stage, 'n2');
       stage.untilMaster('n2');
       stage.run(30_000);
       stage.powerOff('n2');

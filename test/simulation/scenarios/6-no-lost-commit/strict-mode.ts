@@ -4,7 +4,7 @@ import { withMaintenance } from '../../model/planned-work.js';
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
-import { askSwitchover, removeNode, restartWorker } from '../steps/cluster.js';
+import { insistOnSwitchover, removeNode, restartWorker } from '../steps/cluster.js';
 import type { Commit } from '../steps/streams.js';
 
 const pair: Setting = { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)', settings: { syncMode: 'strict' } };
@@ -62,7 +62,7 @@ export const strictMode: readonly Scenario[] = [
     setting: pair,
     script(stage) {
       stage.writeAll();
-      askSwitchover(stage, 'n2');
+      insistOnSwitchover(stage, 'n2');
       stage.untilMaster('n2');
       const commit = stage.write('n2');
       stage.until('the commit is acknowledged', () => commit.acknowledged, 30_000);
