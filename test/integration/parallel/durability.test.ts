@@ -104,6 +104,7 @@ describe('strict mode with two nodes', { concurrency: false }, () => {
 
   step('pgkeeper set ends the wait for a standby that is connected but flushes nothing', async () => {
     const [n1, n2] = [two.node('n1'), two.node('n2')];
+    await two.untilStreamingBySlot();
     const [{ pid }] = (await n2.server.query('select pid from pg_stat_wal_receiver')) as [{ pid: number }];
     const since = Date.now();
     process.kill(pid, 'SIGSTOP');
@@ -150,6 +151,7 @@ describe('standbys that fall behind', { concurrency: false }, () => {
 
   step('a slow standby leaves the synchronous set, and returns when it has caught up', async () => {
     const n1 = three.node('n1');
+    await three.untilStreamingBySlot();
     // The WAL receiver gets only moments to run. So its position moves, and it never counts as lost.
     const [{ pid }] = (await three.node('n2').server.query('select pid from pg_stat_wal_receiver')) as [
       { pid: number },

@@ -37,6 +37,8 @@ const pollMs = 400;
 export class NodeAnswers {
   readonly #master: Session;
   readonly #sessions = new Map<string, KeptSession>();
+  /** Commits have waited in strict mode during this command. Stays true when the change ends that wait. */
+  #sawStrictWait = false;
 
   constructor(master: Session) {
     this.#master = master;
@@ -48,6 +50,7 @@ export class NodeAnswers {
       throw new CommandFailure(exitCodes.refused, 'no node is registered', [
         'On the master: pgkeeper add-node NAME CONNINFO',
       ]);
+    this.#sawStrictWait ||= strictWaitOf(cluster) !== null;
     const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
     return { cluster, nodes: await Promise.all(nodes.map((node) => this.#answerOf(cluster, node))) };
   }
@@ -81,7 +84,12 @@ export class NodeAnswers {
       const text = await session.run(conninfo, serverPollDeadlineMs, (client) =>
         readServerFile(client, reportFileName),
       );
-      return { name, away: whyAway(cluster, name), poll: node.poll, report: parseReport(text, name) };
+      return {
+        name,
+        away: whyAway(cluster, name, this.#sawStrictWait),
+        poll: node.poll,
+        report: parseReport(text, name),
+      };
     } catch (error) {
       return {
         name,
@@ -93,7 +101,7 @@ export class NodeAnswers {
   }
 }
 
-function whyAway(cluster: ClusterPoll, name: string): string | null {
+function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): string | null {
   const state = workerStateOf(cluster, name);
   if (state === null) return 'has no running worker';
   if (!/^(master:.*|standby:(connected|ready)|maintenance)$/.test(state)) return `is in the state ${state}`;
@@ -103,6 +111,6 @@ function whyAway(cluster: ClusterPoll, name: string): string | null {
   const sender = source.replication.find((row) => row.name === name);
   if (sender === undefined) return 'does not stream from the master';
   // The change may be the one that ends the wait, so the standby that causes it must not hold the change up.
-  const isAwaited = strictWaitOf(cluster) !== null && !hasFlushed(sender, source.received);
+  const isAwaited = sawStrictWait && !hasFlushed(sender, source.received);
   return isAwaited ? 'has not received all WAL of the master' : null;
 }
