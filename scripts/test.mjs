@@ -70,6 +70,7 @@ const rareFiles = [
   'replica-commands',
   'replication-host',
   'replicas',
+  'second-site',
   'session-defaults',
   'tablespaces',
 ];

@@ -4,10 +4,11 @@
  */
 
 import { Command, Option } from 'commander';
-import { addConnectionOptions } from './connection/connection-options.js';
+import { addConnectionOptions, addWaitOptions } from './connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
+import { addReplicas, addTakeOver } from './replica-commands.js';
 import { addSet } from './set-command.js';
 import { addSetup } from './setup-commands.js';
 import { addClone, addRejoin } from './standby-commands.js';
@@ -40,6 +41,7 @@ function addCommands(program: Command, finish: Finish): void {
 
   program.commandsGroup('Emergencies:');
   addFailover(program, finish);
+  addTakeOver(program, finish);
   addRejoin(program, finish);
 
   program.commandsGroup('Nodes and witnesses:');
@@ -47,6 +49,9 @@ function addCommands(program: Command, finish: Finish): void {
   addWitnesses(program, finish);
   addClone(program, finish);
   addUri(program, finish);
+
+  program.commandsGroup('Replicas:');
+  addReplicas(program, finish);
 
   program.commandsGroup('Installation and services:');
   addSetup(program, finish);
@@ -161,13 +166,6 @@ function addMigrate(program: Command, finish: Finish): void {
       const { runMigrate } = await import('./commands/migrate.js');
       finish(await runMigrate(options));
     });
-}
-
-function addWaitOptions(command: Command): Command {
-  return addConnectionOptions(command)
-    .option('--no-wait', "do not wait for the master's worker to apply the change")
-    .option('--timeout <duration>', 'how long to wait', '10s')
-    .option('--json', 'print JSON');
 }
 
 function addNodes(program: Command, finish: Finish): void {

@@ -23,8 +23,10 @@ import { type RegistryJson, registryOf } from './observation.js';
 import { CommandError, lockTimeout, type SessionContext } from './session-context.js';
 import type { Database } from './tables.js';
 
+type Writer = Pick<SessionContext, 'client'>;
+
 /** A Kysely instance that sends every query on this one session, which holds the vote. */
-function databaseOf(session: Pick<SessionContext, 'client'>): Kysely<Database> {
+function databaseOf(session: Writer): Kysely<Database> {
   // Forwarded, not inherited: pg.Client keeps its query queue in itself.
   const client = {
     query: (text: string, values: unknown[]) => session.client.query(text, values),
@@ -54,7 +56,7 @@ const holdsRegistry = `a.pid <> pg_backend_pid() and exists (select from pg_lock
  * transaction ends by itself (functions/give_way.sql). A second lock timeout is thrown, with the lock holders
  * in its message.
  */
-export async function written(session: SessionContext, change: Change): Promise<Answer> {
+export async function written(session: Writer, change: Change): Promise<Answer> {
   try {
     return await writtenOnce(session, change);
   } catch (error) {
@@ -70,7 +72,7 @@ export async function written(session: SessionContext, change: Change): Promise<
   }
 }
 
-async function holdersOf({ client }: SessionContext): Promise<string> {
+async function holdersOf({ client }: Writer): Promise<string> {
   const { rows } = await client.query<{ holders: string | null }>(`select string_agg(
       format('process %s (%s, %s, %s)', a.pid, a.usename, a.application_name, a.state), ', ') as holders
     from pg_stat_activity a where ${holdsRegistry}`);
@@ -90,7 +92,7 @@ export async function writtenOrBusy(session: SessionContext, change: Change): Pr
   }
 }
 
-async function writtenOnce(session: SessionContext, change: Change): Promise<Answer> {
+async function writtenOnce(session: Writer, change: Change): Promise<Answer> {
   const db = databaseOf(session);
   const json = await db.transaction().execute(async (trx) => {
     const recovering = await sql<{ recovering: boolean }>`select pg_is_in_recovery() as recovering,

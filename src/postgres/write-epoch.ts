@@ -13,40 +13,46 @@ import { jsonOf, nextVersion, syncColumns, written } from './registry.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import type { Database } from './tables.js';
 
-export function writeEpoch(
-  session: SessionContext,
-  { epoch, sync, promoted, basis }: Extract<Command, { kind: 'write-epoch' }>,
-): Promise<Answer> {
-  return written(session, async (trx, row) => {
-    const master = session.ownName;
-    await passOldPositions(trx);
-    await takeOver(trx, row, basis);
-    await trx
-      .updateTable('node_info')
-      .set({ is_master: false })
-      .where('is_master', '=', true)
-      .where('name', '<>', master)
-      .execute();
-    await trx
-      .updateTable('node_info')
-      .set({ is_master: true, is_nextmaster: false, is_sync: false })
-      .where('name', '=', master)
-      .where('is_master', '=', false)
-      .execute();
-    const changed = await trx
-      .updateTable('cluster_state')
-      .set({
-        epoch: String(epoch),
-        version: nextVersion,
-        ...(await promotionColumns(trx, row, promoted ? epoch : null)),
-        master,
-        ...syncColumns(sync),
-        changed_at: sql`clock_timestamp()`,
-      })
-      .returningAll()
-      .executeTakeFirstOrThrow();
-    return jsonOf(changed);
-  });
+type WriteEpoch = Extract<Command, { kind: 'write-epoch' }>;
+
+export function writeEpoch(session: SessionContext, command: WriteEpoch): Promise<Answer> {
+  return written(session, (trx, row) => beginEpoch(trx, row, session.ownName, command));
+}
+
+/** `row` is the locked cluster state. Returns the new one. */
+export async function beginEpoch(
+  trx: Transaction<Database>,
+  row: RegistryJson,
+  master: string,
+  { epoch, sync, promoted, basis }: WriteEpoch,
+): Promise<RegistryJson> {
+  await passOldPositions(trx);
+  await takeOver(trx, row, basis);
+  await trx
+    .updateTable('node_info')
+    .set({ is_master: false })
+    .where('is_master', '=', true)
+    .where('name', '<>', master)
+    .execute();
+  await trx
+    .updateTable('node_info')
+    .set({ is_master: true, is_nextmaster: false, is_sync: false })
+    .where('name', '=', master)
+    .where('is_master', '=', false)
+    .execute();
+  const changed = await trx
+    .updateTable('cluster_state')
+    .set({
+      epoch: String(epoch),
+      version: nextVersion,
+      ...(await promotionColumns(trx, row, promoted ? epoch : null)),
+      master,
+      ...syncColumns(sync),
+      changed_at: sql`clock_timestamp()`,
+    })
+    .returningAll()
+    .executeTakeFirstOrThrow();
+  return jsonOf(changed);
 }
 
 /** The largest filler message. An incomplete WAL record is usually shorter. */

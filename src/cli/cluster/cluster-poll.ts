@@ -79,7 +79,7 @@ type AskedNode = Omit<Stranger, 'removedAt'>;
 export const serverPollDeadlineMs = 2000;
 
 /** Polls a server through its registered conninfo. Returns failures instead of throwing. */
-async function pollDirectly(
+export async function pollDirectly(
   registry: Registry,
   voter: Voter,
   withRegistry: boolean,

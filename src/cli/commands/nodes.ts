@@ -41,26 +41,34 @@ export async function runAdd(
   conninfo: string,
   options: NodeOptions,
 ): Promise<ExitCode> {
-  const problem = nodeNameProblem(name);
-  if (problem !== null) throw new CommandFailure(exitCodes.usage, `${kind} name "${name}" ${problem}`);
-  if (conninfo.trim() === '') throw new CommandFailure(exitCodes.usage, 'the conninfo must not be empty');
-  const unusable = registeredConninfoProblem(conninfo);
-  if (unusable !== null)
-    throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
+  checkNewServer(kind, name, conninfo);
   const timeoutMs = timeoutOf(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
-    // The function sends a NOTICE when it has to wait, and a WARNING if the node has no worker.
-    client.on('notice', ({ code, message = '', hint }) => {
-      // SQLSTATE class 01 is a warning. The severity is translated, so it cannot be compared.
-      say(code?.startsWith('01') ? `warning: ${message}` : message);
-      if (hint !== undefined) say(hint);
-    });
+    showNotices(client);
     await call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, conninfo]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
   };
   // A new standby is not registered yet. add_node refuses a server that does not stream from the master.
   return onMaster(conninfoOf(options), add, { allowsUnregistered: kind === 'node' });
+}
+
+export function checkNewServer(kind: VoterKind | 'replica', name: string, conninfo: string): void {
+  const problem = nodeNameProblem(name);
+  if (problem !== null) throw new CommandFailure(exitCodes.usage, `${kind} name "${name}" ${problem}`);
+  if (conninfo.trim() === '') throw new CommandFailure(exitCodes.usage, 'the conninfo must not be empty');
+  const unusable = registeredConninfoProblem(conninfo);
+  if (unusable !== null)
+    throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
+}
+
+/** A function sends a NOTICE when it has to wait, and a WARNING if the node has no worker. */
+export function showNotices(client: pg.Client): void {
+  client.on('notice', ({ code, message = '', hint }) => {
+    // SQLSTATE class 01 is a warning. The severity is translated, so it cannot be compared.
+    say(code?.startsWith('01') ? `warning: ${message}` : message);
+    if (hint !== undefined) say(hint);
+  });
 }
 
 export interface DelNodeOptions extends NodeOptions {
@@ -81,7 +89,7 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
     if (!removed || node === undefined) {
       const wanted = name ?? `seqno ${options.seqno}`;
       throw new CommandFailure(exitCodes.usage, `no node is registered as ${wanted}`, [
-        await otherKindHint(client, 'witness', node),
+        await otherKindHint(client, node),
       ]);
     }
     const waited = options.wait ? await waitForVote(client, node, false, timeoutMs) : 'not-waited';
@@ -97,7 +105,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
     const { client } = session;
     if (!(await call(client, 'select pgkeeper.del_witness($1) as done', [name])))
       throw new CommandFailure(exitCodes.usage, `no witness is registered as ${name}`, [
-        await otherKindHint(client, 'node', name),
+        await otherKindHint(client, name),
       ]);
     const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
     const code = finish({ node: name, registered: false, voting: waited !== 'done' }, waited, options);
@@ -113,7 +121,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
 }
 
 /** The voter is already removed at this point, so a failed poll does not fail the command. */
-async function warnAfterRemoval(session: Session): Promise<void> {
+export async function warnAfterRemoval(session: Session): Promise<void> {
   const cluster = await pollCluster(session).catch(() => null);
   if (cluster === null) return;
   const text = twoNodesText(cluster);
@@ -122,10 +130,16 @@ async function warnAfterRemoval(session: Session): Promise<void> {
   if (wait !== null) say(`warning: ${wait.text}; ${wait.mend}`);
 }
 
-/** Points to the other del- command if the name belongs to the other kind of voter. */
-async function otherKindHint(client: pg.Client, other: VoterKind, name: string | undefined): Promise<string> {
-  const { rows } = await client.query(`select from pgkeeper.${other}_info where name = $1`, [name]);
-  if (rows.length > 0) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
+/** Points to another del- command if the name belongs to another kind of server. */
+export async function otherKindHint(client: pg.Client, name: string | undefined): Promise<string> {
+  const { rows } = await client.query<{ kind: string }>(
+    `select case when n ->> 'name' = $1 then n ->> 'kind' else 'replica' end as kind
+     from pgkeeper.cluster_state c, jsonb_array_elements(c.nodes) n
+     where n ->> 'name' = $1 or n -> 'replicas' @> jsonb_build_array(jsonb_build_object('name', $1::text))`,
+    [name],
+  );
+  const other = rows[0]?.kind;
+  if (other !== undefined) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
   return 'pgkeeper status lists the registered nodes and witnesses.';
 }
 
@@ -206,9 +220,13 @@ async function pollVote(
   }
 }
 
-function finish(outcome: Outcome, waited: Waited, options: NodeOptions): ExitCode {
+export function finish(
+  outcome: Outcome,
+  waited: Waited,
+  options: NodeOptions,
+  what = outcome.registered ? 'registered' : 'removed',
+): ExitCode {
   if (options.json === true) printJson(outcome);
-  const what = outcome.registered ? 'registered' : 'removed';
   const effect = outcome.registered ? 'has a vote' : 'has no vote any more';
   if (waited === 'done') say(`${outcome.node} is ${what} and ${effect}`);
   else if (waited === 'not-waited') say(`${outcome.node} is ${what}`);

@@ -74,3 +74,11 @@ export function withOwnPassword(conninfo: string): string {
   const whole = withoutService(conninfo);
   return !password || keywordOf(whole, 'password') !== undefined ? whole : withKeywords(whole, { password });
 }
+
+/** The options of a command that changes the voters. */
+export function addWaitOptions(command: Command, timeout = '10s'): Command {
+  return addConnectionOptions(command)
+    .option('--no-wait', "do not wait for the master's worker to apply the change")
+    .option('--timeout <duration>', 'how long to wait', timeout)
+    .option('--json', 'print JSON');
+}

@@ -14,6 +14,14 @@ const commands: Readonly<Record<string, readonly [command: string, argumentsOf: 
   add_witness: ['add-witness', () => ['NAME', 'CONNINFO']],
   del_node: ['del-node', positional],
   del_witness: ['del-witness', positional],
+  add_replica: ['add-replica', () => ['NAME', 'CONNINFO']],
+  del_replica: ['del-replica', positional],
+  set_upstream: [
+    'set-upstream',
+    ([name = 'NAME', upstream = 'UPSTREAM']) => [name, upstream === 'NULL' ? '--master' : upstream],
+  ],
+  make_node: ['make-node', positional],
+  make_replica: ['make-replica', positional],
   switchover: ['switchover', positional],
   failover: ['failover', positional],
   pause: ['pause', none],
@@ -42,7 +50,7 @@ const subject = new RegExp(`^(${names})(?= (?:writes|works)\\b)`);
 const phrases: readonly (readonly [RegExp, string])[] = [
   [/\bSELECT name FROM pgkeeper\.node_info shows\b/g, 'pgkeeper status shows'],
   [/\bpgkeeper\.requests shows what becomes of it/g, 'pgkeeper status shows it'],
-  [/, as in pgkeeper\.(?:node|witness)_info\b/g, ', as pgkeeper status shows it'],
+  [/, as in pgkeeper\.(?:node|witness|replica)_info\b/g, ', as pgkeeper status shows it'],
   [/\bNULL: the setting of that server counts/g, 'default: the setting of that server counts'],
 ];
 

@@ -53,7 +53,7 @@ import { awaitLease } from './voting.js';
 const freezeBoundMs = 1500;
 const catchUpBoundMs = 10_000;
 /** More epochs than the lost part of a cluster can use up before it meets the rest again. */
-const epochsOfTheLost = 1_000_000;
+export const epochsOfTheLost = 1_000_000;
 
 export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   const self = voterNamed(k, k.settings.name);

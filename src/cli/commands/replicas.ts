@@ -1,0 +1,100 @@
+/**
+ * `pgkeeper add-replica`, `del-replica`, `set-upstream`, `make-node` and `make-replica`. Each calls the
+ * registry's function. The conversions then wait until the master's worker has changed the voters.
+ */
+import { onMaster } from '../cluster/on-master.js';
+import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { printJson, say } from '../terminal/output.js';
+import {
+  call,
+  checkNewServer,
+  finish,
+  type NodeOptions,
+  otherKindHint,
+  showNotices,
+  timeoutOf,
+  waitForVote,
+  warnAfterRemoval,
+} from './nodes.js';
+
+export interface ReplicaOptions extends ConnectionOptions {
+  readonly json?: boolean;
+  readonly upstream?: string;
+  readonly master?: boolean;
+}
+
+export async function runAddReplica(
+  name: string,
+  conninfo: string,
+  options: ReplicaOptions,
+): Promise<ExitCode> {
+  checkNewServer('replica', name, conninfo);
+  const upstream = options.upstream ?? null;
+  await onMaster(
+    conninfoOf(options),
+    ({ client }) => {
+      showNotices(client);
+      return call(client, 'select pgkeeper.add_replica($1, $2, $3) as done', [name, conninfo, upstream]);
+    },
+    { allowsUnregistered: true },
+  );
+  if (options.json === true) printJson({ replica: name, registered: true, upstream });
+  say(`${name} is registered as a replica of ${upstream ?? 'the master'}`);
+  return exitCodes.done;
+}
+
+export async function runDelReplica(name: string, options: ReplicaOptions): Promise<ExitCode> {
+  await onMaster(conninfoOf(options), async ({ client }) => {
+    if (await call(client, 'select pgkeeper.del_replica($1) as done', [name])) return;
+    throw new CommandFailure(exitCodes.usage, `no replica is registered as ${name}`, [
+      await otherKindHint(client, name),
+    ]);
+  });
+  if (options.json === true) printJson({ replica: name, registered: false });
+  say(`${name} is removed; its server keeps running`);
+  return exitCodes.done;
+}
+
+export async function runSetUpstream(
+  name: string,
+  wanted: string | undefined,
+  options: ReplicaOptions,
+): Promise<ExitCode> {
+  if ((wanted === undefined) !== (options.master === true))
+    throw new CommandFailure(exitCodes.usage, 'give either the name of the upstream or --master');
+  const upstream = wanted ?? null;
+  const changed = await onMaster(conninfoOf(options), ({ client }) =>
+    call(client, 'select pgkeeper.set_upstream($1, $2) as done', [name, upstream]),
+  );
+  if (options.json === true) printJson({ replica: name, upstream, changed });
+  say(`the upstream of ${name} is ${upstream ?? 'the master'}${changed ? '' : ', as before'}`);
+  return exitCodes.done;
+}
+
+export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async ({ client }) => {
+    showNotices(client);
+    await call(client, 'select pgkeeper.make_node($1) as done', [name]);
+    const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
+    return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options, 'a node');
+  });
+}
+
+export function runMakeReplica(name: string, options: NodeOptions & ReplicaOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async (session) => {
+    const { client } = session;
+    await call(client, 'select pgkeeper.make_replica($1, $2) as done', [name, options.upstream ?? null]);
+    const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
+    const code = finish(
+      { node: name, registered: false, voting: waited !== 'done' },
+      waited,
+      options,
+      'a replica',
+    );
+    await warnAfterRemoval(session);
+    return code;
+  });
+}

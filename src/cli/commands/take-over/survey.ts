@@ -1,0 +1,54 @@
+/** Polls every server that the connected one knows of, directly or through another replica. Changes nothing. */
+import { witnessKeyOf } from '../../../core/history/foreign-server.js';
+import { replicasOf } from '../../../core/model/replicas.js';
+import { compareRegistry, type Registry, type Voter } from '../../../core/model/types.js';
+import { answered, type NodePoll, pollAsked, pollDirectly } from '../../cluster/cluster-poll.js';
+import type { Answered } from '../../cluster/server-poll.js';
+import type { Session } from '../../connection/session.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+
+export interface Survey {
+  readonly own: Answered;
+  /** The cluster state of the connected server. */
+  readonly registry: Registry;
+  /** The nodes and witnesses. */
+  readonly voters: readonly NodePoll[];
+  readonly replicas: readonly NodePoll[];
+}
+
+export async function surveyOf(session: Session): Promise<Survey> {
+  const own = await pollAsked(session);
+  const { registry } = own.observation;
+  if (registry === null)
+    throw new CommandFailure(exitCodes.refused, 'no node is registered in this database');
+  const polls = new Map<string, Promise<NodePoll>>();
+  const pollOnce = (voter: Voter, known: Registry): Promise<NodePoll> => {
+    const key = JSON.stringify([voter.name, voter.conninfo, witnessKeyOf(known, voter)]);
+    const poll =
+      polls.get(key) ?? pollDirectly(known, voter, voter.kind === 'node').then((poll) => ({ voter, poll }));
+    polls.set(key, poll);
+    return poll;
+  };
+  const pollAll = async (known: Registry): Promise<Survey> => {
+    const listed = new Map([...known.voters, ...known.nodes].map((voter) => [voter.name, voter]));
+    const others = replicasOf(known).map(
+      ({ name, conninfo, seqno }): Voter => ({ name, conninfo, seqno, kind: 'node', database: '' }),
+    );
+    const [voters = [], replicas = []] = await Promise.all(
+      [[...listed.values()], others].map((list) => Promise.all(list.map((one) => pollOnce(one, known)))),
+    );
+    return { own, registry, voters, replicas };
+  };
+  const first = await pollAll(registry);
+  // A replica that lags does not know the nodes that were added since.
+  const newest = [...first.voters, ...first.replicas]
+    .flatMap((server) => answered(server)?.observation.registry ?? [])
+    .filter(({ systemIdentifier }) => systemIdentifier === registry.systemIdentifier)
+    .reduce((a, b) => (compareRegistry(b, a) > 0 ? b : a), registry);
+  const second = await pollAll(newest);
+  return {
+    ...first,
+    voters: [...new Set([...first.voters, ...second.voters])],
+    replicas: [...new Set([...first.replicas, ...second.replicas])],
+  };
+}

@@ -1,0 +1,146 @@
+/**
+ * `pgkeeper take-over`: makes the connected replica the master and only node, when all nodes are lost. It
+ * promotes the server, and then rewrites the registry in one transaction. A second run continues after an
+ * interruption, because the replica's worker leaves a promoted server alone until the registry lists it.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { epochsOfTheLost } from '../../../core/election/freeze.js';
+import { holdNames } from '../../../core/model/types.js';
+import { requestPromotion, writeTakeOver } from '../../../postgres/take-over.js';
+import { answered, isSameNode, pollAsked } from '../../cluster/cluster-poll.js';
+import type { Answered } from '../../cluster/server-poll.js';
+import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
+import { type Session, withSession } from '../../connection/session.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import { confirm } from '../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../nodes.js';
+import { linesOf, masterAlready, type Outlook, outlookOf } from './outlook.js';
+import { type Survey, surveyOf } from './survey.js';
+
+export interface TakeOverOptions extends ConnectionOptions {
+  readonly acceptDataLoss?: boolean;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+  readonly timeout: string;
+}
+
+const pollMs = 100;
+
+export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  const conninfo = conninfoOf(options);
+  const survey = await withSession(conninfo, surveyOf);
+  const master = masterAlready(survey);
+  if (master !== null) {
+    if (options.json === true) printJson({ master, epoch: survey.registry.epoch, changed: false });
+    say(`${master} is the master already; nothing was done`);
+    return exitCodes.done;
+  }
+  const outlook = outlookOf(survey);
+  for (const line of linesOf(outlook)) say(line);
+  if (options.dryRun === true && options.json === true) printJson(outlook);
+  refuseLoss(outlook, options);
+  if (options.dryRun === true) return exitCodes.done;
+  if (options.yes !== true) await confirm(outlook.replica);
+  return withSession(conninfo, async (session) => {
+    // The answer may have taken long, and a list of hosts may lead to another server now.
+    const now = outlookOf(await surveyOf(session));
+    if (now.replica !== outlook.replica)
+      throw new CommandFailure(
+        exitCodes.refused,
+        `the connection now leads to ${now.replica}; nothing was done`,
+      );
+    refuseLoss(now, options);
+    const endsAt = performance.now() + timeoutMs;
+    if (!now.promoted) await promote(session, endsAt, options);
+    const epoch = await rewriteRegistry(session);
+    if (options.json === true) printJson({ ...now, master: now.replica, epoch, changed: true });
+    say(`${now.replica} is the master and the only node, in epoch ${epoch}`);
+    await awaitWorker(session, now.replica, endsAt);
+    say(
+      'The other replicas follow by themselves. To restore automatic failover, run for two of them: pgkeeper make-node NAME',
+    );
+    return exitCodes.done;
+  });
+}
+
+function refuseLoss({ replica, ahead: [best] }: Outlook, options: TakeOverOptions): void {
+  if (best === undefined || options.acceptDataLoss === true) return;
+  throw new CommandFailure(exitCodes.refused, `${best} has more WAL than ${replica}`, [
+    `Run pgkeeper take-over on ${best} instead. To give up that WAL, add --accept-data-loss.`,
+  ]);
+}
+
+/** Returns the first poll that `isDone` accepts, or null at `endsAt`. */
+async function pollUntil(
+  session: Session,
+  endsAt: number,
+  isDone: (own: Answered) => boolean,
+): Promise<Answered | null> {
+  for (;;) {
+    const own = await pollAsked(session);
+    if (isDone(own)) return own;
+    if (performance.now() > endsAt) return null;
+    await delay(pollMs);
+  }
+}
+
+function rethrow(error: unknown): never {
+  throw sqlFailure(error);
+}
+
+async function promote(session: Session, endsAt: number, options: TakeOverOptions): Promise<void> {
+  await requestPromotion(session.client).catch(rethrow);
+  if ((await pollUntil(session, endsAt, ({ observation }) => !observation.inRecovery)) !== null) return;
+  throw new CommandFailure(exitCodes.timeout, `the promotion has not finished within ${options.timeout}`, [
+    'The server first replays all its WAL, and the promotion goes on. Run this command again to complete the take-over.',
+  ]);
+}
+
+/**
+ * Surveys again, because the promotion has replayed the rest of the WAL, and because somebody may have
+ * promoted another replica at the same time.
+ */
+async function rewriteRegistry(session: Session): Promise<number> {
+  try {
+    const survey = await surveyOf(session);
+    const { replica } = outlookOf(survey);
+    const epoch = highestEpochOf(survey) + epochsOfTheLost;
+    await writeTakeOver(session.client, replica, epoch);
+    return epoch;
+  } catch (error) {
+    const { exitCode, message, hints } = sqlFailure(error);
+    throw new CommandFailure(exitCode, message, [
+      ...hints,
+      'This server is promoted and accepts writes, but the take-over is not complete. Run this command again, or stop the server.',
+    ]);
+  }
+}
+
+function highestEpochOf({ registry, voters, replicas }: Survey): number {
+  const seen = [...voters, ...replicas].flatMap((server) => answered(server)?.observation ?? []);
+  return Math.max(registry.epoch, ...seen.flatMap(({ registry, ballot }) => [registry?.epoch ?? 0, ballot]));
+}
+
+/** The take-over is complete at this point, so a missing worker only causes a warning. */
+async function awaitWorker(session: Session, name: string, endsAt: number): Promise<void> {
+  const stateOf = ({ workers }: Answered) => workers.findLast((worker) => isSameNode(worker, name))?.state;
+  const leads = (own: Answered) =>
+    stateOf(own)?.startsWith('master:') === true &&
+    own.voteHolder !== null &&
+    own.observation.names !== holdNames;
+  const own = await pollUntil(session, endsAt, (poll) => leads(poll) || stateOf(poll) === undefined);
+  if (own === null)
+    say(
+      `warning: the worker of ${name} has not taken up the master's role yet; see pgkeeper status and its log`,
+    );
+  else if (!leads(own))
+    say(`warning: no worker runs beside ${name}; start it with: systemctl enable --now pgkeeper`);
+  else if (own.observation.names !== '')
+    say(
+      `warning: synchronous_standby_names is '${own.observation.names}' on ${name}, so commits may wait for now`,
+    );
+}
