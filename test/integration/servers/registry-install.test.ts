@@ -254,6 +254,7 @@ describe('installing the registry', { concurrency: false }, () => {
 describe('a dump of the registry', { concurrency: false }, () => {
   const dumper = join(installation.binDirectory, 'pg_dump');
   const state = `select jsonb_build_object('nodes', (select jsonb_agg(n order by n.seqno) from pgkeeper.node_info n),
+    'replicas', (select jsonb_agg(r order by r.seqno) from pgkeeper.replica_info r),
     'events', (select jsonb_agg(e order by e.id) from pgkeeper.events e),
     'copy', (select jsonb_agg(n - 'database') from pgkeeper.cluster_state c, jsonb_array_elements(c.nodes) n)) as state`;
 
@@ -268,6 +269,10 @@ describe('a dump of the registry', { concurrency: false }, () => {
       `${byHand} insert into pgkeeper.node_info (name, conninfo) values ('gone', 'host=b'), ('n2', 'host=c')`,
     );
     await sql(database, `select pgkeeper.del_node('gone')`);
+    await sql(
+      database,
+      `${byHand} insert into pgkeeper.replica_info values (90, 'r1', 'host=r', 'r2'), (91, 'r2', 'host=s', 'n2')`,
+    );
   }
 
   async function copyByDump(from: string, to: string): Promise<void> {
@@ -334,6 +339,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
       'node_info',
       'node_info_seqno_seq',
       'node_plan',
+      'replica_info',
       'witness_info',
     ];
     assert.deepEqual(

@@ -4,8 +4,10 @@ import { after, before, describe, test } from 'node:test';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import { replicasOf } from '../../../src/core/model/replicas.js';
 import type { Registry } from '../../../src/core/model/types.js';
+import { writeEpoch } from '../../../src/postgres/write-epoch.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
+import { contextOf } from '../../support/session-context.js';
 
 const servers = new RegistryServers();
 const conninfo = (name: string, database = 'postgres') => servers.get(name).conninfo('postgres', database);
@@ -127,6 +129,24 @@ describe('replicas in the registry', { concurrency: false }, () => {
     assert.deepEqual(await shown(), ['r1<n2', 'r2<r1']);
   });
 
+  test('get no cycle from two transactions at once', async () => {
+    await call('set_upstream', 'r2', null);
+    const [first, second] = [await servers.master.connect(), await servers.master.connect()];
+    try {
+      await first.query("begin; update pgkeeper.replica_info set upstream = 'r1' where name = 'r2'");
+      const closing = second.query("update pgkeeper.replica_info set upstream = 'r2' where name = 'r1'");
+      const isRefused = assert.rejects(closing, /would be a cycle/);
+      await until(
+        'the second waits',
+        async () => (await run('select from pg_locks where not granted')).length > 0,
+      );
+      await first.query('commit');
+      await isRefused;
+    } finally {
+      await Promise.all([first.end(), second.end()]);
+    }
+  });
+
   test('refuse other edits by hand', async () => {
     const edit = (statement: string, message: RegExp) => servers.refused(() => run(statement), message);
     await edit(
@@ -181,6 +201,31 @@ describe('replicas in the registry', { concurrency: false }, () => {
     assert.equal(await call('del_replica', 'r1'), false);
     await refused(/must not be NULL$/, 'del_replica', null);
     assert.deepEqual(await shown(), ['r2<']);
+  });
+
+  test("are adopted with a witness's newer cluster state", async () => {
+    const ours = await state();
+    const [master, witness] = ours.nodes;
+    assert.ok(master !== undefined && witness !== undefined);
+    const replicas = [
+      { name: 'r7', conninfo: 'host=r7', upstream: 'r8', seqno: 70 },
+      { name: 'r8', conninfo: 'host=r8', upstream: 'r2', seqno: 80 },
+    ];
+    const nodes = [
+      { ...master, replicas },
+      witness,
+      { name: 'r2', kind: 'node', conninfo: 'host=r2', database: 'postgres', seqno: 60 } as const,
+    ];
+    const basis = { ...ours, epoch: 1, version: ours.version + 5, nodes };
+    const sync = { wish: '', members: [], needed: 0, wished: 0 };
+    const client = await servers.master.connect();
+    try {
+      await writeEpoch(contextOf(client), { kind: 'write-epoch', epoch: 2, sync, promoted: false, basis });
+    } finally {
+      await client.end();
+    }
+    assert.deepEqual((await state()).nodes, nodes);
+    assert.deepEqual(await run("select nextval('pgkeeper.node_info_seqno_seq')::integer"), [{ nextval: 81 }]);
   });
 
   test('go with the last node', async () => {
