@@ -819,9 +819,15 @@ begin
           detail = format('The workers rely on pgkeeper.%s_info, so only conninfo may be changed directly. To repair the table '
                           'anyway, run in this session: SET pg_keeper.edit_node_info = on.', kind),
           hint = case
-            when operation = 'INSERT' then format('SELECT pgkeeper.add_%s(%L, ''...''); it checks the server first.', kind, named)
-            when kind <> 'node' and operation = 'TRUNCATE' then format('SELECT pgkeeper.del_%s(...);', kind)
-            when kind <> 'node' and operation = 'DELETE' then format('SELECT pgkeeper.del_%s(%L);', kind, named)
+            when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
+            when operation = 'INSERT' and kind = 'replica' then format('SELECT pgkeeper.add_replica(%L, ''...''); it checks the server first.', named)
+            when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
+            when kind = 'replica' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_replica(...);'
+            when kind = 'replica' and operation = 'DELETE' then format('SELECT pgkeeper.del_replica(%L);', named)
+            when kind = 'replica' then
+              format('Remove it and register it again: SELECT pgkeeper.del_replica(%L); SELECT pgkeeper.add_replica(...).', named)
+            when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
+            when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
             when kind = 'witness' then
               format('Add the server under another name with SELECT pgkeeper.add_witness(...), then remove this entry: SELECT pgkeeper.del_witness(%L).', named)
             when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
@@ -829,7 +835,7 @@ begin
               'To remove the master, switch over first: SELECT pgkeeper.switchover().'
             when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
             when edited ~ '\m(name|seqno)\M' then
-              format('Remove it and register it again: SELECT pgkeeper.del_%1$s(%2$L); SELECT pgkeeper.add_%1$s(...).', kind, named)
+              format('Remove it and register it again: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
             when edited ~ '\mis_master\M' then 'To change the master: SELECT pgkeeper.switchover(...).'
             else format('The workers derive it from synchronous_standby_names and from the priorities: SELECT pgkeeper.set_priority(%L, ...).', named) end;
 end
@@ -1149,7 +1155,9 @@ begin
       ' extract(epoch from pg_catalog.pg_postmaster_start_time())::text, ''port'', pg_catalog.current_setting(''port''))::text', 2000);
     if (theirs ->> 'answer')::jsonb -> 'started' = facts -> 'started' and (theirs ->> 'answer')::jsonb -> 'port' = facts -> 'port' then
       raise exception 'the server is registered already, as "%"', other.name
-        using errcode = 'duplicate_object', hint = format('Remove it under that name first: SELECT pgkeeper.del_%s(%L);', other.kind, other.name);
+        using errcode = 'duplicate_object',
+              hint = case other.kind when 'node' then format('Remove it under that name first: SELECT pgkeeper.del_node(%L);', other.name)
+                                     else format('Remove it under that name first: SELECT pgkeeper.del_replica(%L);', other.name) end;
     end if;
   end loop;
 end

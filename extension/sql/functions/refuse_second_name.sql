@@ -20,7 +20,9 @@ begin
       ' extract(epoch from pg_catalog.pg_postmaster_start_time())::text, ''port'', pg_catalog.current_setting(''port''))::text', 2000);
     if (theirs ->> 'answer')::jsonb -> 'started' = facts -> 'started' and (theirs ->> 'answer')::jsonb -> 'port' = facts -> 'port' then
       raise exception 'the server is registered already, as "%"', other.name
-        using errcode = 'duplicate_object', hint = format('Remove it under that name first: SELECT pgkeeper.del_%s(%L);', other.kind, other.name);
+        using errcode = 'duplicate_object',
+              hint = case other.kind when 'node' then format('Remove it under that name first: SELECT pgkeeper.del_node(%L);', other.name)
+                                     else format('Remove it under that name first: SELECT pgkeeper.del_replica(%L);', other.name) end;
     end if;
   end loop;
 end

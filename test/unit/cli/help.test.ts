@@ -34,6 +34,7 @@ test('--help lists every public command in a group, one line each, and fits 80 c
     'Planned work:',
     'Emergencies:',
     'Nodes and witnesses:',
+    'Replicas:',
     'Installation and services:',
     'Other:',
     'Examples:',

@@ -122,6 +122,11 @@ function refuseLiving(server: NodePoll, ours: Observation): void {
   const stop = `To give up ${voter.name}, stop its worker and its server first.`;
   if (poll.kind === 'silent' && isSignOfLife(linkFailureOf(poll.failure.kind)))
     throw refusal(`node ${voter.name} is running and may be the master: ${failureText(poll.failure)}`, stop);
+  if (poll.kind === 'silent' && poll.failure.kind === 'local')
+    throw refusal(
+      `node ${voter.name} could not be asked, and may be the master: ${failureText(poll.failure)}`,
+      'Correct that on this host, or run the command as the user of the worker.',
+    );
   if (memberAt(server, ours) !== null)
     throw refusal(
       `node ${voter.name} is still running, and could become the master`,
