@@ -35,15 +35,15 @@ describe('a second site', { concurrency: false }, () => {
         const sql = "select from pg_stat_replication where application_name = $1 and state = 'streaming'";
         return (await server(from).poll(sql, [name])).length === 1;
       },
-      60_000,
+      30_000,
       200,
     );
 
   const untilMarked = (name: string, mark: string) =>
     until(
       `${name} has ${mark}`,
-      async () => (await server(name).poll(`select from ${mark}`)).length === 0,
-      60_000,
+      async () => (await server(name).poll(`select from public.${mark}`)).length === 0,
+      30_000,
       200,
     );
 
