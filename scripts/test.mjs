@@ -73,6 +73,7 @@ const rareFiles = [
   'second-site',
   'session-defaults',
   'tablespaces',
+  'two-networks',
 ];
 const isRare = (file) => rareFiles.includes(basename(file, '.test.js'));
 /** Tests that also run without pg_rewind and pg_basebackup, where data is copied by other means. */

@@ -104,9 +104,9 @@ describe('pgBackRest', { concurrency: false, skip: whyNot() }, () => {
     'archiving goes on after a failover, and the former master returns from the backup',
     async () => {
       await n1.query('insert into t values (4)');
-      await n1.crash();
       // With this marker the worker must make a fresh copy, as after an interrupted rewind.
       markUnfinished(n1.data, { what: 'rewind', source: 'test', since: 'now' });
+      await n1.crash();
       master = await cluster.untilWhole(n1);
       assert.match(n1.workerLog, /made by clone_command/);
       await master.query('insert into t values (5)');
@@ -119,8 +119,7 @@ describe('pgBackRest', { concurrency: false, skip: whyNot() }, () => {
 
   cluster.step('check warns of a restore_command on a node, unless it is guarded', async () => {
     const warns = async (command: string): Promise<boolean> => {
-      await n1.query(`alter system set restore_command = '${command}'`);
-      await n1.query('select pg_reload_conf()');
+      await succeeds(cluster.run(master, 'set', `restore_command=${command}`));
       const { findings } = JSON.parse((await cluster.run(n1, 'check', '--json')).out);
       return findings.some(({ topic }: { topic: string }) => topic === 'restore_command');
     };

@@ -126,13 +126,13 @@ async function decide(
   const notes = copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : [];
   if (!copies)
     await found.gather(() => refuseUnfitStandby(options, target, source, registered !== undefined));
-  await found.gather(() => refuseTakenName(options.name, source, copies));
   const lastUsed = copies ? undefined : lastBinDirectory(dataDirectory);
   const binDirectory = await found.gather(() =>
     programsFor(target, options.binDirectory ?? lastUsed, origin.major),
   );
   const replicationHost = options.replicationHost ?? registered?.replicationHost;
   const addresses = [address, ...(await replicationAddresses(replicationHost))];
+  await found.gather(() => refuseTakenName(options.name, source, copies, addresses));
   const isListening = runs && (await acceptsAtAll(addresses, port));
   for (const [i, one] of addresses.entries()) {
     const there =
@@ -280,10 +280,17 @@ function refuseUnfitStandby(
     );
 }
 
-async function refuseTakenName(name: string, { session }: JoinSource, copies: boolean): Promise<void> {
+/** A standby that is adopted streams from one of `addresses`, or from where this session comes. */
+async function refuseTakenName(
+  name: string,
+  { session }: JoinSource,
+  copies: boolean,
+  addresses: readonly string[],
+): Promise<void> {
   const sql = `select from pg_stat_replication where application_name = $1
-    and ($2 or client_addr is distinct from inet_client_addr() and client_addr is not null and not client_addr << '127/8')`;
-  if ((await session.client.query(sql, [name, copies])).rows.length > 0)
+    and ($2 or client_addr is distinct from inet_client_addr() and client_addr is not null and not client_addr << '127/8'
+      and client_addr <> all($3::inet[]))`;
+  if ((await session.client.query(sql, [name, copies, addresses])).rows.length > 0)
     throw refused(`another standby streams as ${name} already`, ['Give this node another name with --name.']);
 }
 
