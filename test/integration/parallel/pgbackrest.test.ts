@@ -108,7 +108,7 @@ describe('pgBackRest', { concurrency: false, skip: whyNot() }, () => {
       markUnfinished(n1.data, { what: 'rewind', source: 'test', since: 'now' });
       await n1.crash();
       master = await cluster.untilWhole(n1);
-      assert.match(n1.workerLog, /made by clone_command/);
+      assert.match(n1.text('backup_label.old'), /LABEL: pgBackRest/);
       await master.query('insert into t values (5)');
       await master.query(`select pg_create_restore_point('wanted')`);
       await master.query('insert into t values (6)');

@@ -1,0 +1,109 @@
+/** Three hosts with one network for votes and one for replication, of which one fails (docs/networks.md). */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { until } from '../../../src/testbed/until.js';
+import { Hosts, whyNoHosts } from '../../support/hosts.js';
+import { succeeds } from '../../support/loopback-cluster.js';
+import { withLogs } from '../../support/safety.js';
+import { keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
+
+describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? false }, () => {
+  const names = ['n1', 'n2', 'n3'];
+  const network = new Hosts(names);
+  const folder = setupFolder();
+  const passfile = join(folder, 'secret', 'pgpass');
+  const hosts = names.map((name) => new SetupHost(folder, name, network.placeOf(name).namespace));
+  const [n1, n2, n3] = hosts as [SetupHost, SetupHost, SetupHost];
+  const voting = ({ name }: SetupHost): string => network.placeOf(name).host;
+  const replicating = (host: SetupHost): string => voting(host).replace('10.213.', '10.214.');
+  const addresses = (host: SetupHost) => ['--host', voting(host), '--replication-host', replicating(host)];
+  const asWorker = () => ['-d', `host=${voting(n1)} dbname=postgres user=pgkeeper passfile=${passfile}`];
+
+  function ip({ name }: SetupHost, ...args: readonly string[]): void {
+    execFileSync('ip', ['-n', network.placeOf(name).namespace, ...args], { stdio: 'pipe' });
+  }
+
+  const step = (title: string, body: () => Promise<void>) =>
+    test(title, () =>
+      body().catch((error: unknown) => {
+        throw withLogs(error, hosts.map((host) => host.workerLog).join(''));
+      }),
+    );
+
+  /** The addresses from which the synchronous standbys of a host connect. */
+  async function standbysOf(host: SetupHost): Promise<string> {
+    const sql = `select host(client_addr) as address from pg_stat_replication
+      where state = 'streaming' and sync_state <> 'async' order by 1`;
+    return (await host.query(sql).catch(() => [])).map(({ address }) => address).join();
+  }
+
+  before(() => {
+    network.create();
+    for (const host of hosts) ip(host, 'addr', 'add', `${replicating(host)}/24`, 'dev', 'eth0');
+  });
+
+  after(async () => {
+    await Promise.all(hosts.map((host) => host.remove()));
+    network.remove();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  step('init and join allow both networks, and WAL flows on the second', async () => {
+    await succeeds(n1.setUp('init', ...addresses(n1), '--passfile', passfile, '--set', keepalive));
+    n1.startWorker();
+    await n1.query('create table t (g int)');
+    for (const host of [n2, n3]) {
+      await succeeds(
+        host.setUp('join', '--from', voting(n1), '--password-file', passfile, ...addresses(host)),
+      );
+      host.startWorker();
+    }
+    await until(
+      'both are synchronous',
+      async () => (await standbysOf(n1)) === [n2, n3].map(replicating).join(),
+    );
+  });
+
+  step('join can be run again while the node streams from its second address', async () => {
+    await succeeds(n2.setUp('join', '--from', voting(n1), '--password-file', passfile, '--dry-run'));
+  });
+
+  step('without its replication network the master stays, and commits wait for the operator', async () => {
+    const epoch = await n1.query('select epoch from pgkeeper.cluster_state');
+    for (const host of [n2, n3]) ip(n1, 'route', 'add', 'blackhole', replicating(host));
+    let isAcknowledged = false;
+    const commit = n1.query('insert into t values (1)').then(() => {
+      isAcknowledged = true;
+    });
+    // More than 2 T, so that any failover or fallback would have happened.
+    await n1.query('select pg_sleep(13)');
+    assert.match((await n2.run(['check', ...asWorker()])).out, /cannot replicate from it/);
+    assert.equal(isAcknowledged, false);
+    await succeeds(n2.run(['replication-host', 'n1', 'default', ...asWorker()]));
+    await until('the commit is acknowledged', () => isAcknowledged);
+    await commit;
+    assert.deepEqual(await n1.query('select epoch from pgkeeper.cluster_state'), epoch);
+    ip(n1, 'route', 'flush', 'type', 'blackhole');
+    await succeeds(n2.run(['replication-host', 'n1', replicating(n1), ...asWorker()]));
+    await until('both are back', async () =>
+      (await standbysOf(n1)).includes([n2, n3].map(replicating).join()),
+    );
+  });
+
+  step('without its voting network the master is replaced, and rejoins later', async () => {
+    await n1.query('insert into t values (2)');
+    network.isolate('n1');
+    const master = await until(
+      'another node is master',
+      async () => ((await standbysOf(n2)) ? n2 : (await standbysOf(n3)) ? n3 : null),
+      60_000,
+    );
+    await master.query('insert into t values (3)');
+    network.heal();
+    await until('n1 is a standby', async () => (await standbysOf(master)).includes(replicating(n1)), 60_000);
+    assert.equal((await master.query('select from t')).length, 3);
+  });
+});
