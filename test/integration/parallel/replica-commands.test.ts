@@ -169,6 +169,11 @@ describe('the commands with replicas', { concurrency: false }, () => {
     assert.equal(r1.workerRuns, false);
     await late.query('select pg_promote()');
     await ends(at(n1, 'check'), 1, /late.*was promoted/s);
+    await stopWorker(late);
+    await late.crash();
+    await ends(late.run(['rejoin', '-D', late.data]), 0, /rewound with pg_rewind/);
+    assert.equal(await delayOf(late), '1h');
+    await late.query('select pg_promote()');
     await ends(late.run(['uninstall', '-D', late.data]), 0, /remove the replica late/);
     const { replicas, nodes } = await statusAt(n1);
     assert.deepEqual([replicas, nodes.length], [[], 2]);
