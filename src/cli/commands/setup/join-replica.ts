@@ -1,5 +1,6 @@
 /** `pgkeeper join --replica`: what differs from the join of a node, in the checks and in the last steps. */
 import { join } from 'node:path';
+import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { isManagedSlot } from '../../../core/formats/slot-names.js';
@@ -109,7 +110,7 @@ function upstreamOf({ name, upstream }: JoinOptions, source: JoinSource): Replic
   if (wanted === null) return null;
   const servers = [...source.nodes, ...source.replicas].filter((one) => one.name !== name);
   const found = servers.find((one) => one.name === wanted);
-  if (found !== undefined) return found;
+  if (found !== undefined) return { name: found.name, conninfo: replicationConninfo(found) };
   const names = servers.map((one) => one.name).join(', ');
   throw wrongUsage(`--upstream "${wanted}": no node or replica has that name; there are ${names}`);
 }
