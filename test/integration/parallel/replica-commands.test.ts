@@ -171,7 +171,7 @@ describe('the commands with replicas', { concurrency: false }, () => {
     await ends(at(n1, 'check'), 1, /late.*was promoted/s);
     await stopWorker(late);
     await late.crash();
-    await ends(late.run(['rejoin', '-D', late.data]), 0, /rewound with pg_rewind/);
+    await ends(late.run(['rejoin', '-D', late.data]), 0, /fresh copy/);
     assert.equal(await delayOf(late), '1h');
     await late.query('select pg_promote()');
     await ends(late.run(['uninstall', '-D', late.data]), 0, /remove the replica late/);

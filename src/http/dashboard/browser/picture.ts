@@ -9,7 +9,8 @@ export function picture(cluster: Cluster): View {
   const master = members.find(({ name }) => name === cluster.master);
   const witnesses = members.filter(({ role }) => role === 'witness');
   const standbys = members.filter((member) => member !== master && member.role !== 'witness');
-  const parentOf = (member: Member) => cascadeParent(member, standbys);
+  const parentOf = (member: Member) => cascadeRoot(member, standbys);
+  const isTall = standbys.length > 4 || standbys.some((member) => parentOf(member) !== null);
   const branches = (parent: Member | null): Content => {
     const children = standbys.filter((member) => parentOf(member) === parent);
     return (
@@ -33,7 +34,7 @@ export function picture(cluster: Cluster): View {
     'Cluster',
     h('span.note', {}, `epoch ${cluster.epoch}`),
     h(
-      standbys.length > 4 ? 'div.tree.tall' : 'div.tree',
+      isTall ? 'div.tree.tall' : 'div.tree',
       {},
       master !== undefined && h('div.root', {}, card(master, cluster)),
       branches(null),
@@ -48,12 +49,18 @@ export function picture(cluster: Cluster): View {
   );
 }
 
-/** The standby from which `member` streams. Null if there is none, or if standbys stream in a circle. */
-function cascadeParent(member: Member, standbys: readonly Member[]): Member | null {
+/**
+ * The first standby of the cascade that leads to `member`. The whole cascade is drawn one level below it,
+ * because a deeper level would be too narrow. Null if there is none, or if standbys stream in a circle.
+ */
+function cascadeRoot(member: Member, standbys: readonly Member[]): Member | null {
   const upstreamOf = ({ upstream }: Member) => standbys.find(({ name }) => name === upstream) ?? null;
   let ancestor = upstreamOf(member);
-  for (let depth = 0; ancestor !== null && depth < standbys.length; depth++) ancestor = upstreamOf(ancestor);
-  return ancestor === null ? upstreamOf(member) : null;
+  for (let depth = 0; ancestor !== null && depth < standbys.length; depth++) {
+    if (upstreamOf(ancestor) === null) return ancestor;
+    ancestor = upstreamOf(ancestor);
+  }
+  return null;
 }
 
 function lineOf({ upstream, syncState }: Member): 'sync' | 'async' | 'broken' {
