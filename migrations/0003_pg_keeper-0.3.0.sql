@@ -1383,6 +1383,21 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.refuse_last_standby(node_name text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if lower(current_setting('pg_keeper.sync_mode', true)) = 'strict'
+     and exists (select from pgkeeper.cluster_state c where c.sync_needed > 0 and c.sync_members = array[node_name])
+     and exists (select from pg_stat_replication r where r.application_name = node_name) then
+    raise exception 'node "%" is the last synchronous standby: without it, every commit would wait', node_name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Add another synchronous standby first, or run: pgkeeper set pg_keeper.sync_mode=auto';
+  end if;
+end
+$$;
+
 create or replace function pgkeeper.remove_node(wanted_name text, wanted_seqno integer) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -1419,6 +1434,7 @@ begin
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Make another node master first; to remove the whole registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
   end if;
+  perform pgkeeper.refuse_last_standby(node.name);
   delete from pgkeeper.node_info n where n.seqno = node.seqno;
   delete from pgkeeper.node_state s where s.name = node.name;
   delete from pgkeeper.node_plan p where p.name = node.name;
@@ -1814,6 +1830,7 @@ declare
   facts  jsonb;
   logged text := pgkeeper.hide_statement();
   done   text;
+  needed integer;
 begin
   done := pgkeeper.begin_change('add_replica', conninfo);
   if done is not null then
@@ -1833,6 +1850,13 @@ begin
   perform pgkeeper.check_conninfo(name, conninfo);
   perform pgkeeper.check_joining(name, conninfo);
   perform pgkeeper.check_upstream(name, upstream);
+  -- Every replica falls back to the master while its upstream is gone, and must not take a node's place there.
+  needed := (select count(*) from pgkeeper.node_info) + (select count(*) from pgkeeper.replica_info);
+  if needed > least(current_setting('max_wal_senders')::integer, current_setting('max_replication_slots')::integer) then
+    raise exception 'no room for replica "%": max_wal_senders and max_replication_slots must be at least %', name, needed
+      using errcode = 'configuration_limit_exceeded',
+            hint = format('Run: pgkeeper set max_wal_senders=%1$s max_replication_slots=%1$s; then: pgkeeper restart --pending', needed + 10);
+  end if;
   facts := pgkeeper.standby_facts(conninfo);
   perform pgkeeper.check_standby_server(name, facts);
   perform pgkeeper.refuse_second_name(name, facts);
@@ -1985,6 +2009,7 @@ begin
     raise exception 'node "%" is the master and cannot become a replica', name
       using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
   end if;
+  perform pgkeeper.refuse_last_standby(name);
   insert into pgkeeper.replica_info (name, conninfo, upstream)
     select n.name, n.conninfo, make_replica.upstream from pgkeeper.node_info n where n.name = make_replica.name;
   delete from pgkeeper.node_info n where n.name = make_replica.name;
@@ -2599,6 +2624,9 @@ comment on function pgkeeper.add_node(text, text) is
 comment on function pgkeeper.add_witness(text, text) is
   'Registers a witness: any PostgreSQL server outside this cluster. It votes and stores a copy of the cluster state.';
 
+comment on function pgkeeper.refuse_last_standby(text) is
+  'Raises an error if commits would wait for ever without this node. Internal.';
+
 comment on function pgkeeper.remove_node(text, integer) is
   'Removes a node from the registry. Internal: use del_node.';
 
@@ -2707,6 +2735,8 @@ revoke all on function pgkeeper.refuse_second_name(text, jsonb) from public;
 
 revoke all on function pgkeeper.warn_without_worker(text, text) from public;
 
+revoke all on function pgkeeper.refuse_last_standby(text) from public;
+
 revoke all on function pgkeeper.check_upstream(text, text) from public;
 
 revoke all on function pgkeeper.check_replica(text, text) from public;
@@ -2754,6 +2784,7 @@ begin
                  ('function', 'pgkeeper.check_standby_server(text, jsonb)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.refuse_second_name(text, jsonb)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.warn_without_worker(text, text)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.refuse_last_standby(text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.check_upstream(text, text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.check_replica(text, text)', 'pgkeeper.next_version(bigint)'),
                  ('function', 'pgkeeper.add_replica(text, text, text)', 'pgkeeper.next_version(bigint)'),
@@ -4186,6 +4217,8 @@ drop function pgkeeper.add_replica(text, text, text);
 drop function pgkeeper.check_replica(text, text);
 
 drop function pgkeeper.check_upstream(text, text);
+
+drop function pgkeeper.refuse_last_standby(text);
 
 drop function pgkeeper.warn_without_worker(text, text);
 

@@ -97,6 +97,7 @@ export async function readParameters(client: pg.Client): Promise<ReadonlyMap<str
 /** What a server has in use, and so needs room for at its next start. */
 export interface ServerUse {
   readonly major: number;
+  /** Nodes and replicas. */
   readonly nodes: number;
   readonly slots: number;
   readonly logicalSlots: number;
@@ -105,7 +106,7 @@ export interface ServerUse {
 }
 
 const useSql = `select current_setting('server_version_num')::int / 10000 as major,
-  (select count(*)::int from pgkeeper.node_info) as nodes,
+  (select count(*)::int from pgkeeper.node_info) + (select count(*)::int from pgkeeper.replica_info) as nodes,
   (select count(*)::int from pg_replication_slots where not temporary) as slots,
   (select count(*)::int from pg_replication_slots where slot_type = 'logical' and not temporary) as "logicalSlots",
   (select count(*)::int from pg_prepared_xacts) as "preparedTransactions",

@@ -11,6 +11,7 @@ declare
   facts  jsonb;
   logged text := pgkeeper.hide_statement();
   done   text;
+  needed integer;
 begin
   done := pgkeeper.begin_change('add_replica', conninfo);
   if done is not null then
@@ -30,6 +31,13 @@ begin
   perform pgkeeper.check_conninfo(name, conninfo);
   perform pgkeeper.check_joining(name, conninfo);
   perform pgkeeper.check_upstream(name, upstream);
+  -- Every replica falls back to the master while its upstream is gone, and must not take a node's place there.
+  needed := (select count(*) from pgkeeper.node_info) + (select count(*) from pgkeeper.replica_info);
+  if needed > least(current_setting('max_wal_senders')::integer, current_setting('max_replication_slots')::integer) then
+    raise exception 'no room for replica "%": max_wal_senders and max_replication_slots must be at least %', name, needed
+      using errcode = 'configuration_limit_exceeded',
+            hint = format('Run: pgkeeper set max_wal_senders=%1$s max_replication_slots=%1$s; then: pgkeeper restart --pending', needed + 10);
+  end if;
   facts := pgkeeper.standby_facts(conninfo);
   perform pgkeeper.check_standby_server(name, facts);
   perform pgkeeper.refuse_second_name(name, facts);

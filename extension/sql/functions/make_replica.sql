@@ -27,6 +27,7 @@ begin
     raise exception 'node "%" is the master and cannot become a replica', name
       using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
   end if;
+  perform pgkeeper.refuse_last_standby(name);
   insert into pgkeeper.replica_info (name, conninfo, upstream)
     select n.name, n.conninfo, make_replica.upstream from pgkeeper.node_info n where n.name = make_replica.name;
   delete from pgkeeper.node_info n where n.name = make_replica.name;

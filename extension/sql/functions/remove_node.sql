@@ -37,6 +37,7 @@ begin
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Make another node master first; to remove the whole registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
   end if;
+  perform pgkeeper.refuse_last_standby(node.name);
   delete from pgkeeper.node_info n where n.seqno = node.seqno;
   delete from pgkeeper.node_state s where s.name = node.name;
   delete from pgkeeper.node_plan p where p.name = node.name;

@@ -87,7 +87,10 @@ function troublesOf(replica: ReplicaStatus, isPaused: boolean): readonly Finding
     );
   const stream = (): readonly Finding[] => {
     if (state === 'replica:diverged')
-      return one('is delayed, and needs a rewind or a copy', `save what you need from it, then ${rejoin}`);
+      return one(
+        'needs a rewind or a copy, which would discard data that only it has',
+        `save what you need from it, then ${rejoin}`,
+      );
     if (sender === null)
       return one(
         'does not stream',

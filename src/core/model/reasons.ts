@@ -9,7 +9,7 @@ export const reasons = {
   'replica-started': 'this server is a replica: it does not vote, and the master is {master}',
   'replica-follows': 'this replica now streams from {source}',
   'replica-diverged':
-    '{why}; it is delayed, so it is left as it is: rescue the data that you need, then run pgkeeper rejoin on its host',
+    '{why}; it is delayed or was promoted by hand, so it is left as it is: rescue the data that you need, then run pgkeeper rejoin on its host',
   'replica-promoted':
     'this replica was promoted by hand; leaving it alone: nothing that is written here reaches the cluster',
   'former-master': 'this node was the last master and is now a standby (epoch {epoch}, {voters} voters)',

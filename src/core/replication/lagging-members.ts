@@ -52,6 +52,6 @@ export function withoutLagging(m: Master, obs: Observation, registry: Registry, 
   if (others.length < desired.needed) return desired;
   // Commits are held until the remaining members have all WAL, so those must be near now.
   const canTakeOver = others.filter((name) => keepsUp(obs, name)).length >= desired.needed;
-  const stays = (name: string) => registry.syncMembers.includes(name) && (!canTakeOver || keepsUp(obs, name));
+  const stays = (name: string) => !canTakeOver || (registry.syncMembers.includes(name) && keepsUp(obs, name));
   return { ...desired, members: desired.members.filter((name) => others.includes(name) || stays(name)) };
 }

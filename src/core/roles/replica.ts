@@ -9,7 +9,7 @@ import { followConninfo, hasOldPassword, isPointedAt, usesReplicationHost } from
 import { watchVoters } from '../detection/polling.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { ballotText } from '../history/ballot.js';
-import { isOtherHistory, isSettled } from '../history/ranking.js';
+import { isManualPromotion, isOtherHistory, isSettled } from '../history/ranking.js';
 import { releaseVotes } from '../lease/lease.js';
 import { livingMaster, observe, ownLink, seenSince, serverNamed } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
@@ -149,10 +149,13 @@ function repair(k: Keeper, turn: Turn, seen: Seen, lacksPromotion: boolean): boo
   return false;
 }
 
-/** A rewind or a copy would bring a delayed replica up to date, and so discard what it is kept for. */
+/**
+ * A rewind or a copy would discard what a delayed replica is kept for. It would also discard the writes on a
+ * promoted one, which comes back fenced if it was down when this worker started.
+ */
 function rebuild(k: Keeper, turn: Turn, seen: Seen, mode: RejoinMode, why: string): boolean {
   const { role, master, ours } = seen;
-  if (ours.isDelayed !== true) {
+  if (ours.isDelayed !== true && !(ours.fenced && isManualPromotion(ours))) {
     if (mayLeave(k, turn)) enterRejoin(k, turn, master, mode, why);
     return true;
   }

@@ -9,7 +9,7 @@ import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
 import { ConninfoError, openClient, queryWithDeadline } from '../../../postgres/connect.js';
 import { classifyFailure, sqlStateOf } from '../../../postgres/failure.js';
-import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll, type NodePoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { failureText } from '../../connection/failure-text.js';
 import { openFor } from './facts.js';
@@ -42,7 +42,7 @@ export async function followingFindings(
   cluster: ClusterPoll,
   here: string | null,
 ): Promise<readonly Finding[]> {
-  const nodes = answeringNodes(cluster);
+  const nodes = answeringNodes(cluster.nodes);
   if (nodes.length < 2) return [];
   const tried = await Promise.all(nodes.map((from) => followingOf(from, nodes, here)));
   return judgeFollowing({
@@ -51,8 +51,8 @@ export async function followingFindings(
   });
 }
 
-function answeringNodes(cluster: ClusterPoll): readonly Node[] {
-  return cluster.nodes.flatMap((node): readonly Node[] => {
+function answeringNodes(polls: readonly NodePoll[]): readonly Node[] {
+  return polls.flatMap((node): readonly Node[] => {
     const poll = answered(node);
     return poll === null || node.voter.kind !== 'node'
       ? []
@@ -60,13 +60,13 @@ function answeringNodes(cluster: ClusterPoll): readonly Node[] {
   });
 }
 
-/** The running nodes that could not stream from the node `name` if it had this replication host. */
+/** The running nodes and replicas that could not stream from the node `name` if it had this replication host. */
 export async function refusalsAt(
   cluster: ClusterPoll,
   name: string,
   replicationHost: string,
 ): Promise<readonly Pick<Refusal, 'from' | 'reason'>[]> {
-  const nodes = answeringNodes(cluster);
+  const nodes = answeringNodes([...cluster.nodes, ...(cluster.replicas ?? [])]);
   const node = nodes.find(({ voter }) => voter.name === name);
   if (node === undefined) return [];
   const to = { ...node, voter: { ...node.voter, replicationHost } };
