@@ -124,6 +124,7 @@ describe('strict mode with two nodes', { concurrency: false }, () => {
   step('commits wait after the last standby is removed, and pgkeeper set ends that', async () => {
     const n1 = two.node('n1');
     const since = Date.now();
+    await two.node('n2').server.stop();
     assert.match(await succeed(n1, 'del-node', 'n2'), /warning: commits on n1 wait/);
     await assertCommitsWait(n1, since);
     await succeed(n1, 'set', 'pg_keeper.sync_mode=auto');

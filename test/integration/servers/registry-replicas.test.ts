@@ -57,6 +57,25 @@ describe('replicas in the registry', { concurrency: false }, () => {
     assert.ok((await state()).nodes.every((node) => !('replicas' in node)));
   });
 
+  test('need a WAL sender and a slot on the master', async () => {
+    await configure('n1', 'max_replication_slots', '1');
+    await servers.master.restart();
+    await refused(/^no room for replica "r1": .* at least 2$/, 'add_replica', 'r1', conninfo('r1'));
+    await configure('n1', 'max_replication_slots', '10');
+    await servers.master.restart();
+    for (const name of ['n2', 'r1', 'r2']) await stream(name, 'n1');
+  });
+
+  test('are not made of the last synchronous standby in strict mode', async () => {
+    const strict = `begin; set local pg_keeper.sync_mode = strict;
+      update pgkeeper.cluster_state set sync_members = '{n2}', sync_needed = 1, sync_wished = 1, version = version + 1;`;
+    for (const change of ['make_replica', 'del_node'])
+      await assert.rejects(
+        run(`${strict} select pgkeeper.${change}('n2')`),
+        /"n2" is the last synchronous standby/,
+      );
+  });
+
   test('pass the checks of a node', async () => {
     const add = (message: RegExp, ...values: readonly (string | null)[]) =>
       refused(message, 'add_replica', ...values);
