@@ -76,6 +76,8 @@ export interface StopRequest {
   /** Runs stop_command. Null unless something else manages the server. */
   readonly byCommand: (() => Promise<void>) | null;
   readonly deadlineMs: number;
+  /** The pids of the logical walsenders, from checkpointNow. */
+  readonly consumers: readonly number[];
 }
 
 export interface CleanStop {
@@ -95,7 +97,8 @@ export interface CleanStop {
  * Resolves as soon as pg_control shows the shutdown. By then no session is left, none can start, and no more
  * WAL follows. The remaining processes exit by themselves.
  */
-export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: StopRequest): Promise<CleanStop> {
+export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
+  const { dataDirectory, byCommand, deadlineMs, consumers } = request;
   // The marker need not survive a power failure, because the server is started when the host boots.
   forgetHandover(dataDirectory);
   createFile(handoverMarkerOf(dataDirectory));
@@ -119,7 +122,7 @@ export async function stopCleanly({ dataDirectory, byCommand, deadlineMs }: Stop
       );
     if (performance.now() > until) throw new Error(`the server did not stop within ${deadlineMs} ms`);
     if (performance.now() > consumersEndAt) {
-      endLogicalWalSenders(dataDirectory);
+      endLogicalWalSenders(dataDirectory, consumers);
       consumersEndAt = performance.now() + consumerBoundMs;
     }
     await delay(pollMs);
@@ -189,8 +192,13 @@ function interrupt(dataDirectory: string): () => boolean {
 /** More WAL files than this cannot be archived in the time allowed for a stop. */
 const mostUnarchived = 10;
 
-/** Runs CHECKPOINT on a new connection, so that it delays no vote. Throws if a stop would be slow. */
-export async function checkpointNow(conninfo: string, deadlineMs: number): Promise<void> {
+const consumersSql = `select active_pid as pid from pg_replication_slots where slot_type = 'logical' and active`;
+
+/**
+ * Runs CHECKPOINT on a new connection, so that it delays no vote. Throws if a stop would be slow. Returns the
+ * pids of the logical walsenders, because a server that is shutting down cannot be asked for them.
+ */
+export async function checkpointNow(conninfo: string, deadlineMs: number): Promise<readonly number[]> {
   return withClient(
     conninfo,
     {
@@ -206,6 +214,8 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
         throw new Error(
           `${waiting} WAL files wait to be archived, which would delay the shutdown; check whether archive_command is slow or failing`,
         );
+      const { rows } = await queryWithDeadline(client, consumersSql, [], deadlineMs);
+      return rows.map(({ pid }) => Number(pid));
     },
   );
 }

@@ -46,6 +46,8 @@ export class LocalServer implements OwnServer {
   #madeAnew = '';
   /** The last clean stop. Some server processes may remain, but they accept no sessions. */
   #stopped: CleanStop | null = null;
+  /** The logical walsenders at the checkpoint that precedes each clean stop. */
+  #consumers: readonly number[] = [];
   /** What markFenced could not write. */
   #unmarked: Marks | null = null;
   /** Writes the pending fence once a hung data directory responds again. */
@@ -159,7 +161,10 @@ export class LocalServer implements OwnServer {
 
   checkpoint(deadlineMs: number): void {
     checkpointNow(this.#ownConninfo, deadlineMs).then(
-      () => this.#emit({ kind: 'own-checkpoint', ok: true, detail: '' }),
+      (consumers) => {
+        this.#consumers = consumers;
+        this.#emit({ kind: 'own-checkpoint', ok: true, detail: '' });
+      },
       (error: unknown) => this.#emit({ kind: 'own-checkpoint', ok: false, detail: maskedMessageOf(error) }),
     );
   }
@@ -170,7 +175,7 @@ export class LocalServer implements OwnServer {
       this.#emit({ kind: 'server-stopped', ok, detail, end: end === null ? null : (end as Lsn) });
     // Forget the stop of an earlier handover, after which somebody else started the server.
     this.#stopped = null;
-    this.#control.stopCleanly(deadlineMs).then(
+    this.#control.stopCleanly(deadlineMs, this.#consumers).then(
       (cleanStop) => {
         this.#stopped = cleanStop;
         stopped(true, '', cleanStop.end);

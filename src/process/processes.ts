@@ -217,9 +217,14 @@ export function endSlotSyncWorker(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bslotsync worker\s*$/);
 }
 
-/** The title of a logical walsender has a database between its user and its client address. */
-export function endLogicalWalSenders(dataDirectory: string): void {
-  endThose(dataDirectory, /^postgres: .*\bwalsender \S+ \S.* \S+ START_REPLICATION\b/);
+/**
+ * `known` has the pids that held a logical slot a moment ago. From PostgreSQL 16 on, the title also shows one
+ * that has connected since: it has a database between the user and the client address.
+ */
+export function endLogicalWalSenders(dataDirectory: string, known: readonly number[]): void {
+  for (const { pid, title } of serverProcesses(dataDirectory))
+    if (known.includes(pid) || /^postgres: .*\bwalsender \S+ \S.* \S+ START_REPLICATION\b/.test(title))
+      kill(pid, 'SIGTERM');
 }
 
 function endThose(dataDirectory: string, titles: RegExp): void {

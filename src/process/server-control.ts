@@ -77,7 +77,8 @@ export interface ServerControl {
   /** Removes the fence, and makes the server a standby of `follow` with that slot ('' for none). */
   markStandbyOf(follow: string, slot: string): void;
   start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
-  stopCleanly(deadlineMs: number): Promise<CleanStop>;
+  /** `consumers` has the pids of the logical walsenders. */
+  stopCleanly(deadlineMs: number, consumers?: readonly number[]): Promise<CleanStop>;
   stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void>;
   /** Stops the server and starts it in the same role, as an operator would. It never removes a fence. */
   restart(boundMs: number): Promise<void>;
@@ -235,13 +236,13 @@ class LocalServerControl implements ServerControl {
     return describeFailure('starting the server', result, boundMs) + log.complaints();
   }
 
-  async stopCleanly(deadlineMs: number): Promise<CleanStop> {
+  async stopCleanly(deadlineMs: number, consumers: readonly number[] = []): Promise<CleanStop> {
     const command = this.#options.stopCommand();
     const byCommand = command === '' ? null : () => this.stop('fast', deadlineMs);
     // If a supervisor or a reboot starts the server during the handover, it must be a standby and stay one.
     voidRecoveryTarget(this.#data);
     this.forbidWritableStart();
-    return stopCleanly({ dataDirectory: this.#data, byCommand, deadlineMs });
+    return stopCleanly({ dataDirectory: this.#data, byCommand, deadlineMs, consumers });
   }
 
   async stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void> {
