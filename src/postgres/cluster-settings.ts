@@ -26,6 +26,10 @@ export interface StoredSettings {
   readonly loadedAt: string;
   /** On a standby, the commit time of the last replayed transaction, or '' if there is none. */
   readonly replayedUntil: string | null;
+  /** recovery_min_apply_delay is set. */
+  readonly isDelayed: boolean;
+  /** The names of the registered nodes. */
+  readonly nodes: readonly string[];
 }
 
 const deadlineMs = 5000;
@@ -48,6 +52,7 @@ export async function canReadSettings(client: pg.Client): Promise<boolean> {
 const storedSql = `select coalesce((select json_agg(json_build_object('name', name, 'value', value,
     'setAt', ${timeSql('set_at')}, 'setBy', set_by) order by name) from pgkeeper.settings), '[]') as rows,
   (select to_json(t) from pgkeeper.settings_trial t limit 1) as trial, pg_conf_load_time()::text as "loadedAt",
+  current_setting('recovery_min_apply_delay') <> '0' as "isDelayed", array(select name::text from pgkeeper.node_info) as nodes,
   case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
 
 export async function readStoredSettings(client: pg.Client): Promise<StoredSettings> {

@@ -3,6 +3,7 @@ import type pg from 'pg';
 import { type AwaitedSetting, isOperatorsSetting } from '../../core/replication/awaited-slots.js';
 import {
   isReady,
+  isSameKind,
   type LogicalPoll,
   type LogicalSlot,
   lastingSlots,
@@ -109,7 +110,7 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
   if (master.major === 16 && !standby.managesSlots)
     return risk('manage_slots is off there', 'pgkeeper set pg_keeper.manage_slots=on');
   const namesake = slotNamed(standby.poll, slot.name);
-  if (master.major >= 17 && namesake !== undefined && !namesake.failover)
+  if (namesake !== undefined && !(master.major >= 17 ? namesake.failover : isSameKind(namesake, slot)))
     return risk('another slot has that name there', `drop that slot on ${standby.name}`);
   return slot.active
     ? risk('its copy is not ready yet', `wait a minute; if this lasts, see the logs of ${standby.name}`, true)

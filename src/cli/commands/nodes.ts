@@ -12,6 +12,7 @@ import { nodeNameProblem } from '../../settings/check.js';
 import { parseDuration } from '../../text/duration.js';
 import { pollCluster } from '../cluster/cluster-poll.js';
 import { strictWaitOf } from '../cluster/durability.js';
+import { leavingWarnings, tryLogicalPoll } from '../cluster/frozen-slots.js';
 import { onMaster } from '../cluster/on-master.js';
 import { twoNodesText } from '../cluster/quorum.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
@@ -95,6 +96,7 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
     const waited = options.wait ? await waitForVote(client, node, false, timeoutMs) : 'not-waited';
     const code = finish({ node, registered: false, voting: waited !== 'done' }, waited, options);
     await warnAfterRemoval(session);
+    await warnOfLeftSlots(session, node);
     return code;
   });
 }
@@ -128,6 +130,10 @@ export async function warnAfterRemoval(session: Session): Promise<void> {
   if (text !== null) say(`warning: ${text} (pgkeeper add-witness NAME CONNINFO)`);
   const wait = strictWaitOf(cluster);
   if (wait !== null) say(`warning: ${wait.text}; ${wait.mend}`);
+}
+
+export async function warnOfLeftSlots({ client }: Session, node: string): Promise<void> {
+  for (const text of leavingWarnings(await tryLogicalPoll(client), [node])) say(`warning: ${text}`);
 }
 
 /** Points to another del- command if the name belongs to another kind of server. */

@@ -16,6 +16,7 @@ import {
   timeoutOf,
   waitForVote,
   warnAfterRemoval,
+  warnOfLeftSlots,
 } from './nodes.js';
 
 export interface ReplicaOptions extends ConnectionOptions {
@@ -95,6 +96,7 @@ export function runMakeReplica(name: string, options: NodeOptions & ReplicaOptio
       'a replica',
     );
     await warnAfterRemoval(session);
+    await warnOfLeftSlots(session, name);
     return code;
   });
 }

@@ -17,7 +17,12 @@ import {
   planLogicalSlots,
   planWithoutCopies,
 } from '../../core/replication/logical-slot-plan.js';
-import { type LogicalPoll, type LogicalSlot, lastingSlots } from '../../core/replication/logical-slots.js';
+import {
+  frozenSlots,
+  type LogicalPoll,
+  type LogicalSlot,
+  lastingSlots,
+} from '../../core/replication/logical-slots.js';
 import type { Logger } from '../../logging.js';
 import { KeptSession } from '../../postgres/kept-session.js';
 import {
@@ -35,6 +40,7 @@ import { SlotCopy } from '../../postgres/slot-copy.js';
 import { endSlotSyncWorker } from '../../process/processes.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import { frozenSlotsWarning } from '../cluster/frozen-slots.js';
 
 /** The interval while consumers or a new copy may be waiting for the worker. */
 const tickMs = 1000;
@@ -57,6 +63,8 @@ export interface LogicalUpkeepOptions {
   readonly note: (note: Note) => void;
   /** False while an election is near. */
   readonly mayRun: () => boolean;
+  /** The registry of a delayed replica may still list it as a node. */
+  readonly isReplica: () => boolean;
 }
 
 export class LogicalUpkeep {
@@ -119,7 +127,11 @@ export class LogicalUpkeep {
     const around = await readSurroundings(client, deadlineMs);
     // The registry of a server that is changing its role still describes the other role.
     if (own.inRecovery === (around.master === nodeName)) return 'soon';
-    const isMember = manageSlots && around.nodes.some(({ name }) => name === nodeName);
+    const isNode = !this.#options.isReplica() && around.nodes.some(({ name }) => name === nodeName);
+    const isMember = manageSlots && isNode;
+    const frozen = isNode ? [] : frozenSlots(own);
+    if (this.#isNews('frozen', frozen.join(', ')))
+      this.#options.logger.warn(frozenSlotsWarning('this server', frozen));
     if (!own.inRecovery) this.#takeOver(own);
     const names = own.slots.map(({ name }) => name);
     this.#asMaster = own.inRecovery ? this.#asMaster.filter((name) => names.includes(name)) : names;
@@ -200,10 +212,12 @@ export class LogicalUpkeep {
     // The positions of a master from which this server does not stream may belong to another timeline.
     if (!master.streams.has(settings().nodeName) || !mayRun()) return 'soon';
     const plan = planLogicalSlots(own, master, { copied: known, asMaster: this.#asMaster });
-    const copied = plan.copied.map(({ name }) => name);
-    const stillHere = known.filter((name) => own.slots.some((slot) => slot.name === name));
-    this.#seen.copied = [...new Set([...copied, ...stillHere])];
-    this.#keepCopies(copied);
+    this.#seen.copied = plan.known;
+    this.#keepCopies(plan.copied.map(({ name }) => name));
+    if (this.#isNews('clashing', plan.clashing.join(', ')))
+      this.#options.logger.warn(
+        `these logical slots of ${node.name} are not copied, because a different slot has that name on this standby: ${plan.clashing.join(', ')}; drop it here to get a copy`,
+      );
     await this.#drop(client, plan.drops);
     if (mayRun()) this.#startCopying(plan);
     if (this.#isNews('left', plan.left.join(', ')))

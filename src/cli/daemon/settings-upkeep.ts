@@ -17,6 +17,7 @@ import {
 } from '../../postgres/cluster-settings.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { standbyNames } from '../../settings/cluster/names.js';
+import { rowsForReplica } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
 import {
   formatSetFile,
@@ -46,6 +47,7 @@ export interface SettingsUpkeepOptions {
   readonly logger: Logger;
   /** False while an election is near. */
   readonly mayRun: () => boolean;
+  readonly isReplica: () => boolean;
   /** Null if the session is busy. */
   readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void> | null;
   readonly onReload: () => void;
@@ -97,13 +99,17 @@ export class SettingsUpkeep {
     }
     const stored = await readStoredSettings(client);
     if (stored.rows.length === 0 && stored.trial === null) return;
-    const tables = JSON.stringify([stored.rows, stored.trial]);
+    const { isReplica, settings } = this.#options;
+    // A delayed replica keeps its delay when it is removed, so its feedback must stay off.
+    const isRemoved = stored.isDelayed && !stored.nodes.includes(settings().nodeName);
+    const rows = isReplica() || isRemoved ? rowsForReplica(stored.rows, stored.isDelayed) : stored.rows;
+    const tables = JSON.stringify([rows, stored.trial]);
     if (tables !== this.#tables) this.#busyUntil = performance.now() + busyForMs;
     this.#tables = tables;
     if (this.#handled === tables + stored.loadedAt && performance.now() < this.#retryAt) return;
     this.#handled = tables + stored.loadedAt;
     this.#retryAt = performance.now() + retryMs;
-    if (await this.#follow(client, stored)) this.#retryAt = Number.POSITIVE_INFINITY;
+    if (await this.#follow(client, rows, stored)) this.#retryAt = Number.POSITIVE_INFINITY;
   }
 
   #directory(): DataDirectory {
@@ -113,7 +119,11 @@ export class SettingsUpkeep {
   }
 
   /** Returns true if the server's files have every row. */
-  async #follow(client: pg.Client, { rows, trial, replayedUntil }: StoredSettings): Promise<boolean> {
+  async #follow(
+    client: pg.Client,
+    rows: readonly SetLine[],
+    { trial, replayedUntil }: StoredSettings,
+  ): Promise<boolean> {
     const { path, configFile } = this.#directory();
     const readLines = async () => parseSetFile(await textIfThere(setFileOf(configFile)));
     const before = await readLines();

@@ -83,9 +83,11 @@ export class WorkerUpkeep {
   constructor(options: WorkerUpkeepOptions) {
     this.#options = options;
     this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
-    this.#logical = new LogicalUpkeep({ ...options, mayRun: () => isCalm(this.#view) });
+    const isReplica = () => this.#view.state.startsWith('replica:');
+    this.#logical = new LogicalUpkeep({ ...options, isReplica, mayRun: () => isCalm(this.#view) });
     this.#clusterSettings = new SettingsUpkeep({
       ...options,
+      isReplica,
       mayRun: () => isCalm(this.#view) && this.#view.nodes > 0,
       withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
       onReload: () => options.onAnswer(true),
@@ -202,6 +204,7 @@ export class WorkerUpkeep {
     const conninfo = this.#options.masterConninfo();
     const tend = async () => {
       const report = await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs);
+      if (report.usesLogical === true && this.#timer !== null) this.#logical.wake();
       if (conninfo !== null && this.#view.state === 'replica:streaming')
         await advanceReplicaSlot(client, { session: this.#sessionOnMaster, conninfo }, name, deadlineMs);
       return report;

@@ -33,6 +33,10 @@ export interface LogicalPlan {
   /** The master's slots of which the worker keeps copies. */
   readonly copied: readonly LogicalSlot[];
   readonly actions: readonly CopyAction[];
+  /** The next value of `SlotMemory.copied`. */
+  readonly known: readonly string[];
+  /** Slots that somebody made on this standby, and whose name a different slot of the master has. */
+  readonly clashing: readonly string[];
   /** Slots from this server's time as master that the master lacks. They are kept: they may be the last ones. */
   readonly left: readonly string[];
   /** A copy is waiting for the master to write a running-xacts record. */
@@ -48,10 +52,13 @@ export interface SlotMemory {
 }
 
 export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: SlotMemory): LogicalPlan {
-  if (own.hasOtherCopier) return { drops: [], copied: [], actions: [], left: [], needsSnapshot: false };
+  if (own.hasOtherCopier)
+    return { drops: [], copied: [], actions: [], known: [], clashing: [], left: [], needsSnapshot: false };
   const portable = lastingSlots(master).filter((slot) => whyNeverCopied(slot, master) === null);
   const isAble = missingPrerequisites(own).length === 0;
-  const copied = own.major === 16 ? portable : [];
+  const wanted = own.major === 16 ? portable : [];
+  const clashing = wanted.filter((original) => clashes(original, own, memory)).map(({ name }) => name);
+  const copied = wanted.filter(({ name }) => !clashing.includes(name));
   const drops = unusedSlots(own).flatMap((slot): Drop[] => {
     const why = whyDropped(slot, own, master, memory);
     return why === null ? [] : [{ name: slot.name, why }];
@@ -65,6 +72,13 @@ export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: 
     drops,
     copied,
     actions,
+    known: [
+      ...own.slots
+        .map(({ name }) => name)
+        .filter((name) => memory.copied.includes(name) || copied.some((slot) => slot.name === name)),
+      ...actions.filter(({ kind }) => kind === 'finish').map(({ slot }) => slot.name),
+    ],
+    clashing,
     left: unusedSlots(own)
       .filter((slot) => isFromTimeAsMaster(slot, own, memory) && !slot.invalid)
       .map(({ name }) => name)
@@ -92,11 +106,19 @@ function whyDropped(
 ): Drop['why'] | null {
   const original = lastingSlots(master).find(({ name }) => name === slot.name);
   if (original === undefined) return memory.copied.includes(slot.name) ? 'unwanted' : null;
-  if (own.major === 16 && !original.twoPhase)
+  if (own.major === 16 && !original.twoPhase) {
+    if (clashes(original, own, memory)) return null;
     return slot.invalid || !isSameKind(slot, original) ? 'unusable' : null;
+  }
   if (!isFromTimeAsMaster(slot, own, memory)) return null;
   // The slot sync worker stops at a slot that it has not created.
   return !original.failover || !slot.failover || needsSync(own, master) ? 'superseded' : null;
+}
+
+/** True if the standby has a different slot of that name, which is neither a copy nor from its time as master. */
+function clashes(original: LogicalSlot, own: LogicalPoll, { copied, asMaster }: SlotMemory): boolean {
+  const slot = slotNamed(own, original.name);
+  return slot !== undefined && !isSameKind(slot, original) && ![...copied, ...asMaster].includes(slot.name);
 }
 
 /** Only a master can create a failover slot, and before PostgreSQL 16 any logical slot. */

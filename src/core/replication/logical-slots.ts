@@ -71,6 +71,13 @@ export function missingPrerequisites({ major, inRecovery, lacks }: LogicalPoll):
   );
 }
 
+/** The synchronized slots of a standby on which slot synchronization cannot run. */
+export function frozenSlots({ inRecovery, lacks, slots }: LogicalPoll): readonly string[] {
+  const isStopped = lacks.includes('primary_slot_name') || lacks.includes('sync_replication_slots');
+  if (!inRecovery || !isStopped) return [];
+  return slots.filter(({ synced, temporary }) => synced && !temporary).map(({ name }) => name);
+}
+
 /** Why no standby can have this slot of the master. Null if a standby can. */
 export function whyNeverCopied(
   slot: LogicalSlot,

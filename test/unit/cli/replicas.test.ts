@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../src/cli/cluster/cluster-poll.js';
 import { replicaTroubles } from '../../../src/cli/cluster/replica-status.js';
 import { replicaLimitFindings } from '../../../src/cli/commands/check/limits.js';
+import { replicaSettingFindings } from '../../../src/cli/commands/check/replicas.js';
 import { findingsOfServer } from '../../../src/cli/commands/check/server.js';
 import { delayOf } from '../../../src/cli/commands/setup/join-replica.js';
 import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
@@ -11,6 +12,8 @@ import { overviewOf } from '../../../src/cli/daemon/dashboard/overview.js';
 import { patroniCluster } from '../../../src/cli/daemon/patroni-cluster.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Observation } from '../../../src/core/model/types.js';
+import { rowsForReplica } from '../../../src/settings/cluster/replica-values.js';
+import { unappliedRows } from '../../../src/settings/cluster/set-file.js';
 import {
   clusterOf,
   factsOfServer,
@@ -107,6 +110,28 @@ test('check counts replicas in max_wal_senders, and accepts higher limits on the
       factsOfServer('r1', { settings: { ...goodSettings, max_connections: { value, source: null } } }),
     ).length;
   assert.deepEqual(['50', '100', '200'].map(findingsWith), [1, 0, 0]);
+});
+
+test("a replica turns off what only nodes need, and a node gets the cluster's values back", () => {
+  const names = ['hot_standby_feedback', 'sync_replication_slots', 'jit'];
+  const rows = names.map((name) => ({ name, value: 'on', setAt: '2026-01-01T00:00:00.000000Z' }));
+  const values = (isDelayed: boolean) => rowsForReplica(rows, isDelayed).map(({ value }) => value);
+  assert.deepEqual(values(false), ['on', 'off', 'on']);
+  assert.deepEqual(values(true), ['off', 'off', 'on']);
+  assert.deepEqual(unappliedRows(rows, rowsForReplica(rows, true), ''), rows.slice(0, 2));
+  const on = { value: 'on', source: null };
+  const warned = (value: string) =>
+    replicaSettingFindings(
+      factsOfServer('r1', {
+        settings: {
+          hot_standby_feedback: on,
+          sync_replication_slots: on,
+          recovery_min_apply_delay: { value, source: null },
+        },
+      }),
+    ).map(({ topic }) => topic);
+  assert.deepEqual(warned('0'), ['sync_replication_slots']);
+  assert.deepEqual(warned('1h'), ['sync_replication_slots', 'hot_standby_feedback']);
 });
 
 test('join validates the options of a replica', () => {

@@ -1,6 +1,11 @@
 /** The plans for logical slots on a standby, for synchronized_standby_slots, and what the commands say. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import {
+  leavingWarnings,
+  leftSlotFindings,
+  uninstallWarnings,
+} from '../../../src/cli/cluster/frozen-slots.js';
 import { logicalFindings, slotRisks } from '../../../src/cli/cluster/logical-findings.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { draftNameOf, slotNameOf } from '../../../src/core/formats/slot-names.js';
@@ -104,6 +109,53 @@ test('a slot that the master lacks is dropped only if it is known to be a copy',
   assert.deepEqual(planWithoutCopies(server(16, [slot(40), slot(40, { name: 'own' })]), ['s']), [
     { name: 's', why: 'unwanted' },
   ]);
+});
+
+test("on 16 a different slot with the name of the master's is dropped only if it is not the user's", () => {
+  const master = server(16, [slot(50)], { inRecovery: false });
+  for (const more of [{ plugin: 'other' }, { database: 'other' }, { plugin: 'other', invalid: true }]) {
+    const mine = slot(40, more);
+    assert.deepEqual(plan(16, [mine], [slot(50)], { copied: ['s'] }), ['drop s: unusable']);
+    assert.deepEqual(plan(16, [mine], [slot(50)], { asMaster: ['s'] }), ['drop s: unusable']);
+    // The user makes the slot while the worker's draft waits. No later run may take it for a copy.
+    let copied: readonly string[] = [];
+    const runs = [[draft(51)], [mine], [mine]].map((slots) => {
+      const { drops, known, clashing } = planLogicalSlots(server(16, slots), master, {
+        copied,
+        asMaster: [],
+      });
+      copied = known;
+      return [...drops, ...known, ...clashing.map((name) => `clash ${name}`)];
+    });
+    assert.deepEqual(runs, [[], ['clash s'], ['clash s']]);
+    const node = { managesSlots: true, awaited: null };
+    const standbys = [{ ...node, name: 'n2', poll: server(16, [mine]) }];
+    const [risk] = slotRisks({ master: { ...node, name: 'n1', poll: master }, standbys }, 'n2');
+    assert.match(risk?.text ?? '', /another slot has that name there/);
+  }
+  for (const own of [draft(50), slot(40)])
+    assert.deepEqual(planLogicalSlots(server(16, [own]), master, { copied: [], asMaster: [] }).known, ['s']);
+});
+
+test('the slots that stay on a former node are named, with the way to remove them', () => {
+  const synced = slot(40, { failover: true, synced: true });
+  const mends = (own: LogicalPoll, ofMaster = ['s']) =>
+    leftSlotFindings('r1', own, ofMaster)
+      .map(({ mend }) => mend)
+      .join('\n');
+  const removal = /stop that PostgreSQL server, run "rm -rf pg_replslot\/s"/;
+  const drop = /SELECT pg_drop_replication_slot\('s'\);/;
+  assert.match(mends(server(17, [synced], { lacks: ['primary_slot_name'] }), []), removal);
+  assert.match(mends(server(17, [synced], { lacks: ['sync_replication_slots'] })), removal);
+  assert.equal(mends(server(17, [synced])), '', 'it is still synchronized');
+  assert.equal(mends(server(17, [synced], { lacks: ['primary_slot_name'], inRecovery: false })), '');
+  assert.match(mends(server(16, [slot(40)])), drop);
+  assert.equal(mends(server(16, [slot(40)]), ['other']), '');
+  assert.equal(mends(server(16, [slot(40, { active: true })])), '');
+  assert.match(uninstallWarnings(server(17, [synced])).join(), removal);
+  assert.match(uninstallWarnings(server(16, [slot(40)])).join(), drop);
+  assert.match(leavingWarnings(server(17, [slot(50, { failover: true })]), ['n2']).join(), removal);
+  assert.deepEqual(leavingWarnings(server(17, [slot(50)]), ['n2']), []);
 });
 
 test("a former master's failover slot stays until the slot sync worker has something to do", () => {

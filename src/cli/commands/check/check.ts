@@ -5,6 +5,7 @@ import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../se
 import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
 import { diskFindings } from '../../cluster/disk-findings.js';
 import { about, type Finding } from '../../cluster/finding.js';
+import { leftSlotFindings, tryLogicalPoll } from '../../cluster/frozen-slots.js';
 import { logicalFindings, pollLogical } from '../../cluster/logical-findings.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import { connect, type Session } from '../../connection/session.js';
@@ -68,6 +69,8 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...contextOf(facts, session, registered, master),
     replicas: replicas.length,
   });
+  const isRemoved = !registered.has(ownName) && !replicas.includes(ownName);
+  const masterSlots = master?.slots.map(({ name }) => name) ?? [];
   const found = [
     ...settingFindings(settings, ownName),
     ...servers.flatMap((facts) => findingsOfServer(facts, context(facts))),
@@ -75,6 +78,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
       ? []
       : [...ownFindings(own, servers, context(own)), ...unknownNameFindings(settings, registered)]),
     ...(cluster === null ? [] : await replicaFindings(cluster, master)),
+    ...(isRemoved ? leftSlotFindings(ownName, await tryLogicalPoll(session.client), masterSlots) : []),
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
     ...(cluster === null ? [] : diskFindings(cluster)),

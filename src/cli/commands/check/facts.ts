@@ -96,6 +96,8 @@ export interface ServerFacts {
 
 const settingNames = [
   'hot_standby',
+  'hot_standby_feedback',
+  'sync_replication_slots',
   'wal_level',
   'wal_log_hints',
   'data_checksums',

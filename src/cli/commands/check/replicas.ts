@@ -1,8 +1,11 @@
-/** Checks the replicas: their state, their names, and the limits in which they must match the master. */
+/** Checks the replicas: their state, their names, their settings, and their logical slots. */
+import { applyDelaySetting } from '../../../process/apply-delay.js';
+import { offOnReplica } from '../../../settings/cluster/replica-values.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
+import { leftSlotFindings, tryLogicalPoll } from '../../cluster/frozen-slots.js';
 import { replicaTroubles } from '../../cluster/replica-status.js';
-import { factsOf, openFor, type ServerFacts } from './facts.js';
+import { factsOf, openFor, type ServerFacts, settingOf } from './facts.js';
 import { replicaLimitFindings } from './limits.js';
 
 export async function replicaFindings(
@@ -15,7 +18,7 @@ export async function replicaFindings(
     const found = [
       ...troubles.filter(({ node }) => node === name),
       ...nameFindings(replica),
-      ...(master === undefined ? [] : await limitFindingsOf(replica, master)),
+      ...(await serverFindings(replica, master)),
     ];
     return found.length > 0 ? found : [about('ok', name, 'replica', 'streams, and its worker runs')];
   };
@@ -38,11 +41,40 @@ function nameFindings(replica: ReplicaPoll): readonly Finding[] {
   ];
 }
 
-async function limitFindingsOf(replica: ReplicaPoll, master: ServerFacts): Promise<readonly Finding[]> {
+async function serverFindings(
+  replica: ReplicaPoll,
+  master: ServerFacts | undefined,
+): Promise<readonly Finding[]> {
   if (answered(replica)?.observation.inRecovery !== true) return [];
   const client = await openFor(replica.voter.conninfo).catch(() => null);
   if (client === null) return [];
   const facts = await factsOf(client, replica.voter.name).catch(() => null);
+  const logical = await tryLogicalPoll(client);
   client.end().catch(() => undefined);
-  return facts === null ? [] : replicaLimitFindings(master, facts);
+  if (facts === null) return [];
+  return [
+    ...(master === undefined ? [] : replicaLimitFindings(master, facts)),
+    ...replicaSettingFindings(facts),
+    ...leftSlotFindings(facts.name, logical, master?.slots.map(({ name }) => name) ?? []),
+  ];
+}
+
+/** The worker turns these off only if they come from `pgkeeper set`. */
+export function replicaSettingFindings(replica: ServerFacts): readonly Finding[] {
+  const delay = settingOf(replica, applyDelaySetting);
+  const effects: Readonly<Record<string, string>> = {
+    sync_replication_slots: 'a replica synchronizes no slots, and its server keeps logging that it cannot',
+    hot_standby_feedback: `this replica holds back vacuum on the master by its delay of ${delay}`,
+  };
+  return offOnReplica(/[1-9]/.test(delay))
+    .filter((name) => settingOf(replica, name) === 'on')
+    .map((name) =>
+      about(
+        'warning',
+        replica.name,
+        name,
+        `${name} is on: ${effects[name]}`,
+        `on ${replica.name}: ALTER SYSTEM SET ${name} = off; SELECT pg_reload_conf();`,
+      ),
+    );
 }

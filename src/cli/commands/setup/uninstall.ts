@@ -10,6 +10,7 @@ import type { DataDirectory } from '../../../process/data-directory.js';
 import { dataPlaceOf } from '../../../process/data-directory.js';
 import { workerPid, workerRuns } from '../../../process/single-worker.js';
 import { keepAsPlainSettings } from '../../../settings/cluster/plain-settings.js';
+import { leavingWarnings, tryLogicalPoll, uninstallWarnings } from '../../cluster/frozen-slots.js';
 import type { Session } from '../../connection/session.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
@@ -60,9 +61,12 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
     const endsCluster = !membership.isStandby && membership.isRegistered && membership.others.length > 0;
     const unit =
       services.workers.length > 0 ? await bypassedUnit(directory.path, directory.configFile) : null;
+    const logical = await tryLogicalPoll(session.client);
+    const others = membership.others.map(({ name }) => name);
     const notes = [
       ...(endsCluster ? [clusterNote(membership)] : []),
       ...(unit === null ? [] : [unitNote(unit)]),
+      ...(membership.isStandby ? uninstallWarnings(logical) : leavingWarnings(logical, others)),
     ];
     showPlan(`Plan for the server in ${directory.path}:`, steps, notes);
     if (options.dryRun !== true) {
