@@ -35,7 +35,7 @@ export function syncModeOf(cluster: ClusterPoll): Durability['syncMode'] {
 export function strictWaitOf(cluster: ClusterPoll): Advice | null {
   const { master, syncWish, syncWished, syncNeeded, syncMembers, nodes } = cluster.registry;
   const observation = pollOf(cluster, master)?.observation;
-  if (observation?.inRecovery !== false || syncWished === 0 || syncModeOf(cluster) !== 'strict') return null;
+  if (observation?.inRecovery !== false || syncModeOf(cluster) !== 'strict') return null;
   // The master lists a host that has vanished until wal_sender_timeout.
   const confirms = (name: string) =>
     observation.replication.some(
@@ -44,6 +44,8 @@ export function strictWaitOf(cluster: ClusterPoll): Advice | null {
         isOnThisHistory(row) &&
         (pollOf(cluster, name) !== null || (row.flushLsn ?? 0n) >= observation.received),
     );
+  // The list may name only clients that are not nodes.
+  if (syncWished === 0 && observation.replication.some(({ priority }) => priority > 0)) return null;
   if (syncNeeded === 0 ? observation.names === '' : syncMembers.some(confirms)) return null;
   const wish = resolveWish(syncWish, master ?? '', null, nodes);
   const listed = wish.kind === 'wish' ? wish.members : [];

@@ -129,8 +129,6 @@ describe('strict mode with two nodes', { concurrency: false }, () => {
     await assertCommitsWait(n1, since);
     await succeed(n1, 'set', 'pg_keeper.sync_mode=auto');
     await two.untilWriting();
-    await succeed(n1, 'set', 'pg_keeper.sync_mode=strict');
-    await until('status warns', async () => /strict has no effect/.test(await outputOf(n1, 'status')));
   });
 });
 

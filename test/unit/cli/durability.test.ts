@@ -52,6 +52,8 @@ test('status says why commits wait in strict mode, and not that they go on', () 
     { n1: { poll: { durability: strict }, observation: { names: holdNames } } },
     { syncNeeded: 0 },
   );
+  const foreign = { poll: { durability: strict }, observation: { names: 'barman', replication: [] } };
+  assert.match(statusOf(clusterOf({ n1: foreign }, syncOff)).warnings.at(-1) ?? '', /^commits on n1 wait/);
   for (const cluster of [away, held]) {
     const { warnings, sync_mode: mode } = statusOf(cluster);
     assert.equal(mode, 'strict');
