@@ -73,11 +73,18 @@ const syncLabels: Readonly<Record<string, string>> = { quorum: 'sync (quorum)', 
 function edge({ upstream, syncState, lagBytes, isReachable }: Member, parent: string | null): View {
   if (upstream === null)
     return h('div.edge', {}, h('span.mode', {}, isReachable ? 'not streaming' : 'no stream seen'));
-  const mode = syncState === null ? 'streaming' : (syncLabels[syncState] ?? syncState);
+  // The label has room for the mode or for the sender, not for both.
+  const isPlain = syncState === null;
+  const mode = isPlain ? 'streaming' : (syncLabels[syncState] ?? syncState);
   return h(
     'div.edge',
     {},
-    h('span.mode', {}, mode, h(upstream === parent ? 'span.unseen' : 'span', {}, ` from ${upstream}`)),
+    h(
+      'span.mode',
+      {},
+      h(isPlain && upstream !== parent ? 'span.unseen' : 'span', {}, mode),
+      h(upstream === parent ? 'span.unseen' : 'span', {}, ` from ${upstream}`),
+    ),
     h('span.lag', {}, `lag ${bytesText(lagBytes)}`),
   );
 }
