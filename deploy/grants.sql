@@ -97,6 +97,8 @@ begin
     case when version >= 170000 then 'grant alter system on parameter synchronized_standby_slots to %1$s' end,
     -- unfence a former master that has rejoined
     'grant alter system on parameter pg_keeper.fenced to %1$s',
+    -- open the commit gate, and write the registry while it is closed
+    'grant set on parameter pg_keeper.gate_order to %1$s',
     -- keep a conninfo out of the log when a function that is called with it fails
     'grant set on parameter log_min_error_statement to %1$s',
     -- report why a connection failed, even if the server's messages are not in English

@@ -1,7 +1,7 @@
 # Joins the parts under sql/, in the order of sql/parts.list, into the versioned script, and installs it with PGXS, with the scripts that
 # upgrade what earlier releases have made.
-# Needs make, sed and pg_config only: no compiler and no server headers.
-#   make -C extension install [PG_CONFIG=/usr/lib/postgresql/15/bin/pg_config]
+# It also builds the commit gate, pg_keeper.so, if there are a compiler and the server's headers. The SQL needs only make, sed and pg_config.
+#   make -C extension install [PG_CONFIG=/usr/lib/postgresql/15/bin/pg_config] [CC=gcc]
 
 PG_CONFIG  ?= pg_config
 # Not "VERSION": PGXS sets that to the version of PostgreSQL.
@@ -18,7 +18,38 @@ PGXS := $(shell $(PG_CONFIG) --pgxs 2>/dev/null)
 ifeq ($(wildcard $(PGXS)),)
 $(error No pgxs.mk for "$(PG_CONFIG)": give PG_CONFIG=/path/to/pg_config of the server (Debian: package postgresql-client-NN))
 endif
+
+# PostgreSQL may have been built with a compiler that this host lacks. Then take the host's.
+ifneq ($(origin CC),command line)
+BUILT_WITH := $(firstword $(shell $(PG_CONFIG) --cc))
+GATE_CC    := $(if $(shell command -v $(BUILT_WITH)),$(BUILT_WITH),cc)
+else
+GATE_CC    := $(firstword $(CC))
+endif
+ifeq ($(shell command -v $(GATE_CC)),)
+LEFT_OUT = there is no C compiler (Debian: package gcc)
+else ifeq ($(wildcard $(shell $(PG_CONFIG) --includedir-server)/postgres.h),)
+LEFT_OUT = the server's headers are missing (Debian: package postgresql-server-dev-NN)
+endif
+
+ifdef LEFT_OUT
+$(info Leaving out the commit gate, pg_keeper.so: $(LEFT_OUT). pgkeeper works without it, unless shared_preload_libraries names it.)
+else
+MODULE_big = pg_keeper
+OBJS       = src/commit.o src/gate.o src/mark.o src/pg_keeper.o
+PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
+# The module has nothing that the JIT could inline, so it does not need clang.
+override with_llvm = no
+endif
+
 include $(PGXS)
+
+ifeq ($(GATE_CC),cc)
+CC = cc
+# The other compiler may have known warnings that this one does not.
+override CFLAGS := $(filter-out -W%,$(CFLAGS)) -Wall -Wmissing-prototypes -Wdeclaration-after-statement $(COPT)
+endif
+$(OBJS): src/gate.h
 
 $(SCRIPT): Makefile pg_keeper.control sql/parts.list $(PARTS) sql/extension_only.sql
 	@echo "joining $(words $(PARTS)) parts into $@"

@@ -3,6 +3,7 @@
  * and process/ implement them, and so can a simulation.
  */
 
+import type { GateOrder } from './core/gate-time.js';
 import type { GuardOrder } from './core/guard-deadline.js';
 import type { Command, Effect, Heed, RejoinMode } from './core/model/effects.js';
 import type { KeeperEvent } from './core/model/events.js';
@@ -105,6 +106,13 @@ export interface Guard {
   end(stays: boolean): Promise<void>;
 }
 
+/** The commit gate in the local server. */
+export interface Gate {
+  /** Called after each turn. Null leaves the gate as it is. */
+  tell(order: GateOrder | null): void;
+  end(): void;
+}
+
 export interface Ports {
   readonly clock: Clock;
   readonly voters: VoterSessions;
@@ -115,4 +123,5 @@ export interface Ports {
   readonly pools: Pools;
   readonly log: DecisionLog;
   readonly guard?: Guard;
+  readonly gate?: Gate;
 }

@@ -7,6 +7,7 @@ import { cutMark } from '../core/formats/worker-names.js';
 import { ballotOf } from '../core/history/ballot.js';
 import {
   fencedStates,
+  type GateState,
   type Observation,
   type Registry,
   type ReplicationRow,
@@ -107,6 +108,7 @@ select set_config('application_name', $1, false),
   ${walReceiverSql} as wal_receiver,
   current_setting('restore_command') <> '' and not starts_with(current_setting('restore_command'), '${onlyForCopies}') as reads_archive,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
+  current_setting('pg_keeper.gate_state', true) as gate_state, current_setting('pg_keeper.gate_run', true) as gate_run,
   current_setting('primary_conninfo') as primary_conninfo,
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
@@ -137,6 +139,8 @@ export interface ObservationRow {
   readonly held_up: boolean;
   readonly reads_archive: boolean;
   readonly is_delayed: boolean;
+  readonly gate_state: GateState | null;
+  readonly gate_run: string | null;
   readonly wal_receiver: {
     status: string;
     host: string | null;
@@ -247,6 +251,7 @@ export function observationOf(row: ObservationRow): Observation {
     workers: row.workers ?? [],
     overruled: row.overruled,
     registry: registryOf(row.registry),
+    gate: row.gate_state && row.gate_run ? { state: row.gate_state, run: row.gate_run } : undefined,
     retryOverride: row.retry_override,
     slots: row.slots ?? [],
   };

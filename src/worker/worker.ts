@@ -3,6 +3,7 @@
  * decisions and does no I/O itself.
  */
 
+import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { lapseVotes } from '../core/lease/lease.js';
 import { voterNamed, votersOf } from '../core/links/links.js';
@@ -137,6 +138,7 @@ export class Worker {
     const state = stateName(this.#keeper);
     for (const record of turn.reasons) log.decision(record, state);
     for (const effect of turn.effects) perform(effect, this.#ports, () => null);
+    this.#ports.gate?.end();
     await Promise.all([voters.end(), notifications.end(), guard?.end(guardStays)]);
   }
 
@@ -162,6 +164,7 @@ export class Worker {
     for (const record of turn.reasons) log.decision(record, state);
     this.#show(state);
     this.#ports.guard?.tell(guardOrder(this.#keeper));
+    this.#ports.gate?.tell(gateOrder(this.#keeper));
     this.#remember();
     for (const effect of turn.effects) perform(effect, this.#ports, this.#conninfoOf);
     this.#cancelWake();

@@ -11,6 +11,7 @@ import { createLogger, decisionLog, type Logger } from '../../logging.js';
 import type { Emit, Ports } from '../../ports.js';
 import { DiskNotices } from '../../postgres/disk-notices.js';
 import { DurabilityNotice } from '../../postgres/durability-notice.js';
+import { GateLink } from '../../postgres/gate-link.js';
 import { PostgresNotifications } from '../../postgres/notifications.js';
 import { PgBouncerPools } from '../../postgres/pools.js';
 import { PostgresProbe } from '../../postgres/probe.js';
@@ -231,6 +232,11 @@ class Daemon {
         environment: () => ({ PGKEEPER_LOG_FORMAT: this.#settings.logFormat }),
         log: (message) => this.#logger.warn(message),
         isDiskStalled: () => disk.waitingMs('data') > markBoundMs,
+      }),
+      gate: new GateLink({
+        ownConninfo,
+        recompute: () => emit({ kind: 'wake' }),
+        warn: (message) => this.#logger.warn(message),
       }),
       notifications: new PostgresNotifications(ownConninfo, deadlineMs, emit),
       server,

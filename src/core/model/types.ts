@@ -140,6 +140,9 @@ export interface WorkerTrace {
   readonly fenced: boolean;
 }
 
+/** 'unarmed': no other node can replace this server, or no worker has run yet. 'off': pg_keeper.gate = off. */
+export type GateState = 'open' | 'closed' | 'unarmed' | 'off';
+
 /** The result of one poll of a server: one statement, one snapshot. */
 export interface Observation {
   readonly systemIdentifier: string;
@@ -201,6 +204,8 @@ export interface Observation {
   readonly overruled: boolean;
   /** Names of the physical replication slots that are usable for streaming. */
   readonly slots?: readonly string[];
+  /** The commit gate; missing if the module is not loaded. `run` changes whenever shared memory is created. */
+  readonly gate?: { readonly state: GateState; readonly run: string } | undefined;
   /** wal_retrieve_retry_interval comes from the keeper's override. */
   readonly retryOverride: boolean;
 }

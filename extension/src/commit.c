@@ -1,0 +1,178 @@
+/*-------------------------------------------------------------------------
+ *
+ * commit.c
+ *	  Checks the commit gate before and after each commit record.
+ *
+ * The first check keeps a server without a lease from committing.  The second
+ * keeps it from reporting a commit during which the lease ended.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "replication/syncrep.h"
+#include "replication/walsender_private.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/guc.h"
+
+#include "gate.h"
+
+/* The present transaction has passed the first check, and needs the second. */
+static bool is_gated = false;
+
+/*
+ * The worker must write the registry to get a lease at all, and an operator's
+ * commands must be able to repair a cluster.  Any client can choose their
+ * application_name, so the role must also have the right to give orders.
+ */
+static bool
+is_pgkeeper_session(void)
+{
+	const char *name = application_name;
+
+	if (MyBackendType != B_BACKEND ||
+		(strncmp(name, "pgk ", 4) != 0 && strncmp(name, "pgkeeper ", 9) != 0 &&
+		 strcmp(name, "pgkeeper") != 0))
+		return false;
+#if PG_VERSION_NUM >= 150000
+	return pg_parameter_aclcheck(GATE_ORDER_NAME, GetSessionUserId(), ACL_SET) == ACLCHECK_OK;
+#else
+	return superuser_arg(GetSessionUserId());
+#endif
+}
+
+/*
+ * Autovacuum, single-user mode and pg_upgrade acknowledge nothing to a client
+ * of the cluster.  Nor does a backend that drops its temporary tables at exit.
+ */
+static bool
+is_exempt(void)
+{
+	return !IsUnderPostmaster || IsBinaryUpgrade || proc_exit_inprogress ||
+		MyBackendType == B_AUTOVAC_WORKER || is_pgkeeper_session();
+}
+
+/*
+ * Waits for the gate, and raises an error if it stays closed.  Returns true if
+ * GateAfterCommit() must follow.
+ */
+bool
+GateBeforeCommit(void)
+{
+	if (!GateIsArmed() || is_exempt())
+		return false;
+	if (!GateWait())
+	{
+		CHECK_FOR_INTERRUPTS();
+		GateReportClosed();
+	}
+	return true;
+}
+
+/* Saves the usual commit a second acquisition of SyncRepLock. */
+static bool
+standbys_have(XLogRecPtr lsn)
+{
+#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
+	int			mode = SYNC_REP_WAIT_FLUSH;
+
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_WRITE)
+		mode = SYNC_REP_WAIT_WRITE;
+	else if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_APPLY)
+		mode = SYNC_REP_WAIT_APPLY;
+	return ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode] >= lsn;
+#else
+	return false;
+#endif
+}
+
+/*
+ * A cancel request ends PostgreSQL's wait for standbys, and the commit would
+ * then be reported as a success.  So wait again, until there is nothing to
+ * wait for.
+ *
+ * SyncRepWaitForLSN() does not say why it returned.  But it resets waitLSN if
+ * it has waited, and leaves it alone if the standbys have the record or are no
+ * longer synchronous.  The flag that it tests for the latter has changed its
+ * meaning in a minor release, so this module does not read that flag.
+ */
+static void
+wait_for_standbys(XLogRecPtr lsn, bool is_commit)
+{
+	bool		has_waited = true;
+
+	while (has_waited && !ProcDiePending && !standbys_have(lsn))
+	{
+		MyProc->waitLSN = lsn;
+		SyncRepWaitForLSN(lsn, is_commit);
+		has_waited = MyProc->waitLSN != lsn;
+		MyProc->waitLSN = InvalidXLogRecPtr;
+	}
+}
+
+/*
+ * The record is written, so an error is no longer possible.  A lost connection
+ * tells the client that the outcome is unknown.
+ */
+static void
+end_without_answer(void)
+{
+	whereToSendOutput = DestNone;
+	ereport(LOG,
+			(errmsg("ending the session without an answer because the commit gate of pgkeeper closed during its commit"),
+			 errdetail("The transaction has committed on this server, but the next master may lack it.")));
+	ProcDiePending = true;
+	InterruptPending = true;
+}
+
+/* Interrupts must be held. */
+void
+GateAfterCommit(XLogRecPtr lsn, bool is_commit)
+{
+	wait_for_standbys(lsn, is_commit);
+	if (!GateWait())
+		end_without_answer();
+}
+
+void
+GateXactCallback(XactEvent event, void *arg)
+{
+	switch (event)
+	{
+		case XACT_EVENT_PRE_COMMIT:
+
+			/*
+			 * A transaction without an ID or without WAL has changed nothing
+			 * that a standby gets.  PostgreSQL does not wait for it either.
+			 */
+			is_gated = false;
+			if (TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+				XactLastRecEnd != InvalidXLogRecPtr)
+				is_gated = GateBeforeCommit();
+			break;
+		case XACT_EVENT_PRE_PREPARE:
+			is_gated = GateBeforeCommit();
+			break;
+		case XACT_EVENT_COMMIT:
+			if (is_gated)
+				GateAfterCommit(XactLastCommitEnd, true);
+			break;
+		case XACT_EVENT_PREPARE:
+			/* The end of the record is no longer known, but it is flushed. */
+			if (is_gated)
+#if PG_VERSION_NUM >= 150000
+				GateAfterCommit(GetFlushRecPtr(NULL), false);
+#else
+				GateAfterCommit(GetFlushRecPtr(), false);
+#endif
+			break;
+		default:
+			break;
+	}
+}

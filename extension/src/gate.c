@@ -1,0 +1,237 @@
+/*-------------------------------------------------------------------------
+ *
+ * gate.c
+ *	  The state of the commit gate in shared memory.
+ *
+ * The gate is open until a point in time.  That time is absolute, so an order
+ * that arrives late extends nothing.  Its clock also runs while the host is
+ * suspended, so the gate is already closed when the host resumes.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <time.h>
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "port/atomics.h"
+#include "storage/condition_variable.h"
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
+
+#include "gate.h"
+
+#ifdef CLOCK_BOOTTIME
+#define GATE_CLOCK CLOCK_BOOTTIME
+#else
+#define GATE_CLOCK CLOCK_MONOTONIC
+#endif
+
+#define GATE_FOREVER PG_UINT64_MAX
+
+/* While interrupts are held, a wait looks for a termination this often. */
+#define GATE_WAIT_SLICE_MS 100
+
+typedef struct GateState
+{
+	/* When shared memory was created.  An order must name this value. */
+	uint64		run;
+	/* The gate is open before this time. */
+	pg_atomic_uint64 open_until;
+	/* The longest wait of a commit; 0 if the gate is not armed. */
+	pg_atomic_uint32 wait_ms;
+	/* The wait_ms in the data directory. */
+	pg_atomic_uint32 marked_ms;
+	ConditionVariable changed;
+} GateState;
+
+bool		gate_enabled = true;
+
+static GateState *gate;
+
+static uint64
+gate_now(void)
+{
+	struct timespec now;
+
+	clock_gettime(GATE_CLOCK, &now);
+	return (uint64) now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+Size
+GateShmemSize(void)
+{
+	return MAXALIGN(sizeof(GateState));
+}
+
+/*
+ * Runs at every start, also after a backend has crashed.  An armed server
+ * starts closed, because another node may have become master meanwhile.
+ */
+void
+GateShmemInit(void)
+{
+	bool		found;
+
+	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
+	gate = ShmemInitStruct("pg_keeper gate", sizeof(GateState), &found);
+	if (!found)
+	{
+		int			wait_ms = GateReadMark();
+
+		gate->run = gate_now();
+		pg_atomic_init_u64(&gate->open_until, 0);
+		pg_atomic_init_u32(&gate->wait_ms, wait_ms);
+		pg_atomic_init_u32(&gate->marked_ms, wait_ms);
+		ConditionVariableInit(&gate->changed);
+	}
+	LWLockRelease(AddinShmemInitLock);
+}
+
+/* Returns false if the text is not a number of at most "most". */
+static bool
+parse_number(const char *text, uint64 most, uint64 *number)
+{
+	if (text[strspn(text, "0123456789")] != '\0')
+		return false;
+	errno = 0;
+	*number = strtoull(text, NULL, 10);
+	return errno == 0 && *number <= most;
+}
+
+/*
+ * An order is "RUN WAIT_MS UNTIL".  UNTIL is a time of the gate's clock, or
+ * "forever".  A WAIT_MS of 0 disarms the gate.
+ *
+ * An order for another run is ignored.  Its worker has not yet noticed that
+ * the server was down.
+ */
+void
+GateTakeOrder(const char *order)
+{
+	static bool warned = false;
+	char		words[4][24];
+	uint64		run;
+	uint64		wait_ms;
+	uint64		until = GATE_FOREVER;
+
+	if (sscanf(order, "%23s %23s %23s %23s", words[0], words[1], words[2], words[3]) != 3 ||
+		!parse_number(words[0], PG_UINT64_MAX, &run) ||
+		!parse_number(words[1], PG_INT32_MAX, &wait_ms) ||
+		(strcmp(words[2], "forever") != 0 &&
+		 !parse_number(words[2], PG_INT64_MAX, &until)))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid order for the commit gate: \"%s\"", order),
+				 errhint("Only the pgkeeper worker sets %s. To switch the gate off, set pg_keeper.gate = off.",
+						 GATE_ORDER_NAME)));
+	if (run != gate->run)
+		return;
+
+	/* The time comes first, so that arming never closes a gate by mistake. */
+	pg_atomic_write_u64(&gate->open_until, until);
+	pg_write_barrier();
+	pg_atomic_write_u32(&gate->wait_ms, wait_ms);
+	ConditionVariableBroadcast(&gate->changed);
+
+	/* A full disk must not close the gate, so a failure is only reported. */
+	if (pg_atomic_read_u32(&gate->marked_ms) == wait_ms)
+		return;
+	if (GateWriteMark(wait_ms, warned ? DEBUG1 : WARNING))
+		pg_atomic_write_u32(&gate->marked_ms, wait_ms);
+	else
+		warned = true;
+}
+
+bool
+GateIsArmed(void)
+{
+	return gate_enabled && pg_atomic_read_u32(&gate->wait_ms) > 0;
+}
+
+static bool
+gate_is_open(void)
+{
+	uint64		until;
+
+	if (!GateIsArmed())
+		return true;
+	pg_read_barrier();
+	/* Read the clock last.  A delay in between then errs towards closed. */
+	until = pg_atomic_read_u64(&gate->open_until);
+	return gate_now() < until;
+}
+
+/*
+ * Returns true as soon as the gate is open, and false if it stays closed for
+ * too long.  The wait can be cancelled unless the caller holds interrupts.
+ */
+bool
+GateWait(void)
+{
+	uint64		deadline;
+	bool		is_open;
+
+	if (gate_is_open())
+		return true;
+
+	deadline = gate_now() + pg_atomic_read_u32(&gate->wait_ms);
+	ConditionVariablePrepareToSleep(&gate->changed);
+	while (!(is_open = gate_is_open()) && !ProcDiePending && gate_now() < deadline)
+		ConditionVariableTimedSleep(&gate->changed, GATE_WAIT_SLICE_MS,
+									PG_WAIT_EXTENSION);
+	ConditionVariableCancelSleep();
+	return is_open;
+}
+
+void
+GateReportClosed(void)
+{
+	uint64		until = pg_atomic_read_u64(&gate->open_until);
+	uint64		now = gate_now();
+
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("cannot commit because the commit gate of pgkeeper is closed"),
+			 until == 0 ?
+			 errdetail("No pgkeeper worker has confirmed that this server is the master. Another node may be.") :
+			 errdetail("The lease of this server ended %.1f s ago. Another node may be the master.",
+					   now > until ? (now - until) / 1000.0 : 0.0),
+			 errhint("Run \"pgkeeper status\", and start the worker on this host. "
+					 "If you are sure that no other server is the master, run "
+					 "ALTER SYSTEM SET pg_keeper.gate = off and then SELECT pg_reload_conf().")));
+}
+
+const char *
+GateShowState(void)
+{
+	if (!gate_enabled)
+		return "off";
+	if (gate == NULL || !GateIsArmed())
+		return "unarmed";
+	return gate_is_open() ? "open" : "closed";
+}
+
+static const char *
+show_number(uint64 number)
+{
+	static char text[24];
+
+	snprintf(text, sizeof(text), UINT64_FORMAT, number);
+	return text;
+}
+
+/* "postgres -C" shows settings without creating shared memory. */
+const char *
+GateShowRun(void)
+{
+	return show_number(gate == NULL ? 0 : gate->run);
+}
+
+const char *
+GateShowClock(void)
+{
+	return show_number(gate_now());
+}

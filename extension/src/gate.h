@@ -1,0 +1,36 @@
+/*-------------------------------------------------------------------------
+ *
+ * gate.h
+ *	  Declarations shared by the files of the pg_keeper module.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PG_KEEPER_GATE_H
+#define PG_KEEPER_GATE_H
+
+/* The setting through which the worker gives its orders. */
+#define GATE_ORDER_NAME "pg_keeper.gate_order"
+
+/* gate.c */
+extern bool gate_enabled;
+
+extern Size GateShmemSize(void);
+extern void GateShmemInit(void);
+extern void GateTakeOrder(const char *order);
+extern bool GateIsArmed(void);
+extern bool GateWait(void);
+extern void GateReportClosed(void);
+extern const char *GateShowState(void);
+extern const char *GateShowRun(void);
+extern const char *GateShowClock(void);
+
+/* mark.c */
+extern int	GateReadMark(void);
+extern bool GateWriteMark(int wait_ms, int elevel);
+
+/* commit.c */
+extern void GateXactCallback(XactEvent event, void *arg);
+extern bool GateBeforeCommit(void);
+extern void GateAfterCommit(XLogRecPtr lsn, bool is_commit);
+
+#endif							/* PG_KEEPER_GATE_H */

@@ -1,0 +1,175 @@
+/*-------------------------------------------------------------------------
+ *
+ * pg_keeper.c
+ *	  The commit gate: a server acknowledges commits only while the worker
+ *	  beside it holds the lease.
+ *
+ * The module decides nothing.  It keeps the time that the worker gave it last
+ * (gate.c), and checks that time around each commit (commit.c).  This file
+ * installs the settings and the hooks.
+ *
+ * The worker talks to the module through settings, not through functions.  A
+ * function would be in the catalog, and so would replicate to nodes that lack
+ * the library.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+#include "tcop/utility.h"
+#include "utils/guc.h"
+
+#include "gate.h"
+
+PG_MODULE_MAGIC;
+
+#if PG_VERSION_NUM < 160000
+extern PGDLLEXPORT void _PG_init(void);
+#endif
+
+static char *gate_order;
+
+/* These have show hooks, so their values are never read. */
+static char *gate_state;
+static char *gate_run;
+static char *gate_clock;
+
+#if PG_VERSION_NUM >= 150000
+static shmem_request_hook_type prev_shmem_request_hook;
+#endif
+static shmem_startup_hook_type prev_shmem_startup_hook;
+static ProcessUtility_hook_type prev_ProcessUtility;
+
+static void
+gate_shmem_request(void)
+{
+#if PG_VERSION_NUM >= 150000
+	if (prev_shmem_request_hook)
+		prev_shmem_request_hook();
+#endif
+	RequestAddinShmemSpace(GateShmemSize());
+}
+
+static void
+gate_shmem_startup(void)
+{
+	if (prev_shmem_startup_hook)
+		prev_shmem_startup_hook();
+	GateShmemInit();
+}
+
+static bool
+finishes_prepared(Node *stmt)
+{
+	TransactionStmtKind kind;
+
+	if (!IsA(stmt, TransactionStmt))
+		return false;
+	kind = ((TransactionStmt *) stmt)->kind;
+	return kind == TRANS_STMT_COMMIT_PREPARED ||
+		kind == TRANS_STMT_ROLLBACK_PREPARED;
+}
+
+static bool
+gives_order(Node *stmt)
+{
+	VariableSetStmt *set = (VariableSetStmt *) stmt;
+
+	return IsA(stmt, VariableSetStmt) && set->kind == VAR_SET_VALUE &&
+		pg_strcasecmp(set->name, GATE_ORDER_NAME) == 0;
+}
+
+/*
+ * COMMIT PREPARED and ROLLBACK PREPARED write their record without calling the
+ * transaction callbacks, so they are checked here.
+ *
+ * An order takes effect here too, once SET has checked the privilege.  An
+ * assign hook would also run when a transaction restores an older value.
+ */
+static void
+gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
+					bool readOnlyTree, ProcessUtilityContext context,
+					ParamListInfo params, QueryEnvironment *queryEnv,
+					DestReceiver *dest, QueryCompletion *qc)
+{
+	/* The statement may be freed when it has run. */
+	bool		is_order = gives_order(pstmt->utilityStmt);
+	bool		is_gated = finishes_prepared(pstmt->utilityStmt) &&
+		!RecoveryInProgress() && GateBeforeCommit();
+
+	(prev_ProcessUtility ? prev_ProcessUtility : standard_ProcessUtility)
+		(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
+
+	if (is_gated)
+	{
+		HOLD_INTERRUPTS();
+		GateAfterCommit(XactLastRecEnd, false);
+		RESUME_INTERRUPTS();
+	}
+	if (is_order)
+		GateTakeOrder(gate_order);
+}
+
+static void
+define_report(const char *name, const char *description, char **variable,
+			  GucShowHook show)
+{
+	DefineCustomStringVariable(name, description, NULL, variable, "",
+							   PGC_INTERNAL,
+							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							   NULL, NULL, show);
+}
+
+/*
+ * The prefix pg_keeper is not reserved, because the worker's settings use it
+ * too.
+ */
+void
+_PG_init(void)
+{
+	if (!process_shared_preload_libraries_in_progress)
+	{
+		ereport(WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the commit gate of pg_keeper is not active"),
+				 errhint("Add pg_keeper to shared_preload_libraries, and restart the server.")));
+		return;
+	}
+
+	DefineCustomBoolVariable("pg_keeper.gate",
+							 "Acknowledges commits only while the pgkeeper worker holds the lease.",
+							 NULL, &gate_enabled, true, PGC_SIGHUP, 0,
+							 NULL, NULL, NULL);
+	DefineCustomStringVariable(GATE_ORDER_NAME,
+							   "Passes an order of the pgkeeper worker to the commit gate.",
+							   NULL, &gate_order, "", PGC_SUSET,
+							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							   NULL, NULL, NULL);
+	define_report("pg_keeper.gate_state",
+				  "Shows whether the commit gate is open, closed, unarmed or off.",
+				  &gate_state, GateShowState);
+	define_report("pg_keeper.gate_run",
+				  "Identifies this run of the server to the pgkeeper worker.",
+				  &gate_run, GateShowRun);
+	define_report("pg_keeper.gate_clock",
+				  "Shows the clock of the commit gate, in milliseconds.",
+				  &gate_clock, GateShowClock);
+
+#if PG_VERSION_NUM >= 150000
+	prev_shmem_request_hook = shmem_request_hook;
+	shmem_request_hook = gate_shmem_request;
+#else
+	gate_shmem_request();
+#endif
+	prev_shmem_startup_hook = shmem_startup_hook;
+	shmem_startup_hook = gate_shmem_startup;
+	prev_ProcessUtility = ProcessUtility_hook;
+	ProcessUtility_hook = gate_ProcessUtility;
+	RegisterXactCallback(GateXactCallback, NULL);
+}

@@ -1,0 +1,74 @@
+/**
+ * The order for the commit gate, the optional module in the server (extension/src). The gate enforces the
+ * lease that the protocol already has, so no decision depends on it.
+ */
+import { mayHaveLeftRecovery } from './election/election-round.js';
+import { hasLease, leaseUntil } from './lease/lease.js';
+import { mayGoOn } from './lease/pause.js';
+import { isReplica } from './model/replicas.js';
+import type { Keeper } from './model/state.js';
+import { failoverTimeMs } from './model/types.js';
+import { isAlone } from './own-server/own-server.js';
+
+export interface GateOrder {
+  /** The run of the server that this worker polled last. The module ignores an order for another run. */
+  readonly run: string;
+  /** How long a commit may wait for a closed gate; 0 = disarm it. */
+  readonly waitMs: number;
+  /** The gate is open before this time of the worker's monotonic clock. Either infinity is possible. */
+  readonly until: number;
+}
+
+const closed = Number.NEGATIVE_INFINITY;
+
+/** Null = the server has no module, or the last order stays in force, whichever worker gave it. */
+export function gateOrder(k: Keeper): GateOrder | null {
+  const run = k.own.obs?.gate?.run;
+  if (run === undefined) return null;
+  if (needsNoGate(k)) return { run, waitMs: 0, until: closed };
+  const until = openUntil(k);
+  return until === null ? null : { run, waitMs: Math.ceil(failoverTimeMs(k.settings)), until };
+}
+
+/**
+ * No other node can replace this server. A worker that merely finds itself unregistered may have a wrong
+ * database or node name, so it disarms nothing.
+ */
+function needsNoGate(k: Keeper): boolean {
+  const { role } = k;
+  if (role.kind === 'down' || role.kind === 'rejoining') return false;
+  return (
+    isAlone(k) || (role.kind === 'replica' && isReplica(k)) || (role.kind === 'idle' && role.removed === true)
+  );
+}
+
+/**
+ * The gate closes with the lease, although the guard may wait until T. The guard relies on commits waiting for
+ * standbys, which a client can switch off.
+ */
+function openUntil(k: Keeper): number | null {
+  const { role } = k;
+  switch (role.kind) {
+    case 'master':
+      return mayGoOn(k) ? Number.POSITIVE_INFINITY : leaseUntil(k);
+    case 'electing':
+      if (mayHaveLeftRecovery(role)) return leaseUntil(k);
+      // A restarted worker leaves the gate to its predecessor's lease, so that clients notice no restart.
+      return role.cause === 'claim' && !role.mustHold && role.giveUpAt !== null ? null : closed;
+    case 'standby':
+      return closed;
+    case 'down':
+      return role.server === 'unknown' ? leaseWithoutSession(k) : null;
+    case 'starting':
+      return leaseWithoutSession(k);
+    case 'idle':
+    case 'replica':
+    case 'rejoining':
+      return null;
+  }
+}
+
+/** A master keeps its lease while its server runs but refuses the worker a new session. */
+function leaseWithoutSession(k: Keeper): number | null {
+  return k.leads && hasLease(k) && !mayGoOn(k) ? leaseUntil(k) : null;
+}
