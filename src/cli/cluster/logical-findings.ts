@@ -106,7 +106,10 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
   // The worker sets primary_slot_name within seconds.
   const isLasting = missing.some((name) => name !== 'primary_slot_name' || !standby.managesSlots);
   if (isLasting)
-    return risk(`${standby.name} lacks ${missing.join(', ')}`, 'pgkeeper check shows each setting');
+    return risk(
+      `${standby.name} lacks ${missing.join(', ')}`,
+      `correct that on ${standby.name}; pgkeeper check has a warning with the fix for each setting`,
+    );
   if (master.major === 16 && !standby.managesSlots)
     return risk('manage_slots is off there', 'pgkeeper set pg_keeper.manage_slots=on');
   const namesake = slotNamed(standby.poll, slot.name);

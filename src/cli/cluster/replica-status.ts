@@ -95,7 +95,7 @@ function troublesOf(replica: ReplicaStatus, isPaused: boolean): readonly Finding
       return one(
         'does not stream',
         replica.delay_ms
-          ? 'a delayed replica streams again when it has replayed the WAL that it has'
+          ? 'a delayed replica streams again when it has replayed the WAL that it has; if this lasts longer than its delay, see the log of its server'
           : 'see the logs of its server and its worker',
       );
     return upstream === null || upstream === sender

@@ -253,6 +253,7 @@ test('check names each missing prerequisite of the version, and a switchover doe
     'n2 primary_slot_name',
   ]);
   assert.deepEqual(subjects(15), ['n1 the']);
+  assert.match(slotRisks(cluster(17), 'n2')[0]?.mend ?? '', /^correct that on n2;/);
   assert.deepEqual(
     slotRisks(cluster(17), 'n2').map(({ isPassing }) => isPassing),
     [false],
