@@ -10,6 +10,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -31,6 +32,8 @@ export function gateFolder({ binDirectory, version }: PostgresInstallation): str
   const work = mkdtempSync(join(folder, 'work-'));
   try {
     cpSync(extension, work, { recursive: true, filter: (path) => !/\.s?o$/.test(path) });
+    // conda-forge's PostgreSQL 18 was configured for a C library that still had this header.
+    writeFileSync(join(work, 'xlocale.h'), '#include <locale.h>\n');
     const made = spawnSync('make', ['-C', work, `PG_CONFIG=${pgConfig}`, 'COPT=-Werror'], {
       encoding: 'utf8',
     });
