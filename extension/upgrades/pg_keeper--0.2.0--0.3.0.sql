@@ -1954,17 +1954,17 @@ begin
   end if;
   conninfo := pgkeeper.check_replica('make_node', name);
   perform pgkeeper.check_joining(name, conninfo);
-  select r.upstream into upstream from pgkeeper.replica_info r where r.name = make_node.name;
-  if upstream <> (select c.master from pgkeeper.cluster_state c) then
-    raise exception 'replica "%" streams from "%", and a node must stream from the master', name, upstream
-      using errcode = 'object_not_in_prerequisite_state',
-            hint = format('Point it to the master first, then try again: SELECT pgkeeper.set_upstream(%L, NULL);', name);
-  end if;
   facts := pgkeeper.standby_facts(conninfo);
   if facts ->> 'delay' <> '0' then
     raise exception 'replica "%" is delayed by %, and a node must replay WAL at once', name, facts ->> 'delay'
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'On that server: ALTER SYSTEM SET recovery_min_apply_delay = 0; SELECT pg_reload_conf(); try again when it has caught up.';
+  end if;
+  select r.upstream into upstream from pgkeeper.replica_info r where r.name = make_node.name;
+  if upstream <> (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'replica "%" streams from "%", and a node must stream from the master', name, upstream
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Point it to the master first, then try again: SELECT pgkeeper.set_upstream(%L, NULL);', name);
   end if;
   perform pgkeeper.check_standby_node(name, conninfo, facts);
   perform pgkeeper.refuse_beside_lost_node();

@@ -1,6 +1,6 @@
 /** What sync_mode and max_failover_lag mean for the cluster now. Pure. */
 
-import { isOnThisHistory } from '../../core/model/types.js';
+import { holdNames, isOnThisHistory } from '../../core/model/types.js';
 import { resolveWish } from '../../core/replication/sync-plan.js';
 import type { Durability } from '../../postgres/durability-notice.js';
 import { formatBytes } from '../../text/bytes.js';
@@ -33,7 +33,7 @@ export function syncModeOf(cluster: ClusterPoll): Durability['syncMode'] {
 
 /** Null unless strict mode makes commits wait for a standby that does not stream. */
 export function strictWaitOf(cluster: ClusterPoll): Advice | null {
-  const { master, syncWish, syncWished, syncNeeded, syncMembers, nodes } = cluster.registry;
+  const { master, syncWish, syncWished, syncNeeded, syncMembers, nodes, voters } = cluster.registry;
   const observation = pollOf(cluster, master)?.observation;
   if (observation?.inRecovery !== false || syncModeOf(cluster) !== 'strict') return null;
   // The master lists a host that has vanished until wal_sender_timeout.
@@ -53,9 +53,24 @@ export function strictWaitOf(cluster: ClusterPoll): Advice | null {
     listed.length === 0
       ? 'add a standby that synchronous_standby_names lists'
       : `restore replication to ${listed.join(' or ')}`;
+  // Going asynchronous is a change of the cluster state, which a majority must store.
+  const keepers = voters.filter(({ name, kind }) => name === master || kind === 'witness' || confirms(name));
+  const canGoOn = voters.length <= 2 || 2 * keepers.length > voters.length;
   return {
     text: `commits on ${master} wait: sync_mode is strict, and no synchronous standby is available`,
-    mend: `${remedy}, or go on without one: pgkeeper set pg_keeper.sync_mode=auto`,
+    mend: canGoOn ? `${remedy}, or go on without one: pgkeeper set pg_keeper.sync_mode=auto` : remedy,
+  };
+}
+
+/** Null unless the master wants to go asynchronous, and still waits for a majority to store that change. */
+export function degradeWaitOf(cluster: ClusterPoll): Advice | null {
+  const { master, syncWished, syncNeeded } = cluster.registry;
+  const observation = pollOf(cluster, master)?.observation;
+  if (observation?.inRecovery !== false || syncWished === 0 || syncNeeded > 0) return null;
+  if (observation.names === '' || observation.names === holdNames) return null;
+  return {
+    text: `commits on ${master} wait: it can go on without a synchronous standby only when a majority has stored that change`,
+    mend: 'restore replication to a standby: its log shows the cause',
   };
 }
 

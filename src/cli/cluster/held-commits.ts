@@ -3,7 +3,7 @@
 import { mustBeRemade } from '../../core/history/ranking.js';
 import { failureText } from '../connection/failure-text.js';
 import { answered, type ClusterPoll, holdsCommits } from './cluster-poll.js';
-import { strictWaitOf } from './durability.js';
+import { degradeWaitOf, strictWaitOf } from './durability.js';
 import { replayObstacles } from './obstacles.js';
 
 export interface HeldCommits {
@@ -13,7 +13,7 @@ export interface HeldCommits {
 
 /** One entry for each known cause, or one for an unknown cause. Empty while commits are not held. */
 export function heldCommitsOf(cluster: ClusterPoll): readonly HeldCommits[] {
-  const strict = strictWaitOf(cluster);
+  const strict = strictWaitOf(cluster) ?? degradeWaitOf(cluster);
   if (strict !== null) return [strict];
   if (!holdsCommits(cluster)) return [];
   const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;

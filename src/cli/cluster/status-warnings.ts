@@ -5,7 +5,7 @@ import type { Registry } from '../../core/model/types.js';
 import { answered, type ClusterPoll, holdsCommits, strangerText, syncOf } from './cluster-poll.js';
 import type { NodeStatus } from './cluster-status.js';
 import { diskFindings } from './disk-findings.js';
-import { strictWaitOf, strictWithoutSync } from './durability.js';
+import { degradeWaitOf, strictWaitOf, strictWithoutSync } from './durability.js';
 import type { Forecast } from './forecast.js';
 import { neverPromoted } from './never-promoted.js';
 import { obstacleText } from './obstacles.js';
@@ -72,7 +72,7 @@ export function warningsOf(
       `${request.kind} to ${request.target ?? 'the best node'} is ${request.state} (request ${request.id})`,
     );
   const tooFew = tooFewSync(registry);
-  const strict = strictWaitOf(cluster) ?? strictWithoutSync(cluster);
+  const strict = strictWaitOf(cluster) ?? degradeWaitOf(cluster) ?? strictWithoutSync(cluster);
   if (strict !== null) warnings.push(`${strict.text}; ${strict.mend}`);
   else if (holdsCommits(cluster))
     warnings.push(`commits on ${registry.master} wait until a majority of the nodes stream from it`);

@@ -188,7 +188,10 @@ export class LogicalUpkeep {
     // An empty list ends the consumers' protection, so the last standby gets T to come back.
     const isAlone = !own.inRecovery && !others.some((name) => own.streams.has(name));
     this.#aloneSince = isAlone ? (this.#aloneSince ?? now) : null;
-    if (manages && wanted.length === 0 && now - (this.#aloneSince ?? -Infinity) < patienceMs) return;
+    // In strict mode the consumers wait as long as the commits do.
+    const isStrict = settings().syncMode === 'strict' && syncMembers.length > 0;
+    const waits = isStrict || now - (this.#aloneSince ?? -Infinity) < patienceMs;
+    if (manages && wanted.length === 0 && waits) return;
     const [from, to] = [setting.altered ?? [], wanted].map((names) => names.join(', '));
     // The reload may have been missed. It is repeated only once, because an error in a file would make it fail.
     const isPending = !isOperators && from === to && setting.names.join(', ') !== to;

@@ -7,7 +7,7 @@ export const reasons = {
   'not-registered': 'this server is not in the registry; run pgkeeper.add_node on the master',
   'standby-connected': 'this node is a standby of {master} (epoch {epoch}, {voters} voters)',
   'replica-started': 'this server is a replica: it does not vote, and the master is {master}',
-  'replica-follows': 'this replica now streams from {source}',
+  'replica-follows': 're-pointed this replica to {source}',
   'replica-diverged':
     '{why}; it is delayed or was promoted by hand, so it is left as it is: rescue the data that you need, then run pgkeeper rejoin on its host',
   'replica-promoted':

@@ -57,11 +57,13 @@ test('status says why commits wait in strict mode, and not that they go on', () 
   for (const cluster of [away, held]) {
     const { warnings, sync_mode: mode } = statusOf(cluster);
     assert.equal(mode, 'strict');
-    assert.match(
-      warnings.at(-1) ?? '',
-      /^commits on n1 wait: sync_mode is strict.*n2 or n3.*sync_mode=auto$/,
-    );
+    // Without a standby that streams, no majority could store the change to asynchronous commits.
+    const remedy = cluster === away ? /n2 or n3$/ : /n2 or n3.*sync_mode=auto$/;
+    assert.match(warnings.at(-1) ?? '', /^commits on n1 wait: sync_mode is strict/);
+    assert.match(warnings.at(-1) ?? '', remedy);
   }
+  const degrading = clusterOf({ n1: { observation: { names: 'ANY 1 (n2, n3)' } } }, { syncNeeded: 0 });
+  assert.match(statusOf(degrading).warnings.at(-1) ?? '', /^commits on n1 wait: .* a majority has stored/);
   assert.deepEqual(statusOf(clusterOf({ n1: { poll: { durability: strict } } })).warnings, []);
 });
 
