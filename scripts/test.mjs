@@ -36,7 +36,7 @@ const [pattern = ''] = positionals;
 const given = values.bin === undefined ? null : resolve(values.bin);
 /** Tests that depend on the major version: SQL, views and functions, votes, and one failover. */
 const dependsOnVersion =
-  /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|poll|schema-drift|vote-sessions|resignation|master-again|five-nodes)\.test\.js$/;
+  /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|poll|schema-drift|vote-sessions|resignation|master-again|five-nodes|servers\/gate)\.test\.js$/;
 /** The folders of test/integration. `pace` stretches T, because parallel clusters slow each other down. */
 const groups = [
   { folder: 'servers', title: 'real servers', concurrency: 3 },

@@ -1,0 +1,256 @@
+/** The commit gate on real servers, without workers. The test gives the orders. */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import type pg from 'pg';
+import { disarmGate } from '../../../src/postgres/gate-link.js';
+import { until } from '../../../src/testbed/until.js';
+import { gateFolder, gateSettings } from '../../support/gate-module.js';
+import { installation, ServerPair } from '../../support/server-pair.js';
+
+const folder = gateFolder(installation);
+const skip = folder === null && 'the commit gate needs make, a C compiler and the headers of the server';
+if (skip) console.error(`!! NOT TESTED: ${skip}`);
+
+describe('the commit gate', { concurrency: false, skip }, () => {
+  const pair = new ServerPair();
+  const clients: pg.Client[] = [];
+  const closed = { code: '25006', message: /commit gate of pgkeeper is closed/ };
+  const run = (sql: string) => pair.master.query(sql);
+  const show = async (name: string, server = pair.master) =>
+    (await server.query<{ value: string }>('select current_setting($1) as value', [`pg_keeper.${name}`]))[0]
+      ?.value;
+  const has = async (g: number) => (await run(`select from t where g = ${g}`)).length > 0;
+
+  /** `forMs`: how long the gate stays open from now. */
+  async function order(forMs: number | 'forever', waitMs = 300): Promise<void> {
+    const time = forMs === 'forever' || forMs === 0 ? forMs : Number(await show('gate_clock')) + forMs;
+    await run(`set pg_keeper.gate_order = '${await show('gate_run')} ${waitMs} ${time}'`);
+  }
+
+  async function session(user = 'postgres'): Promise<pg.Client> {
+    const client = await pair.master.connect(user);
+    clients.push(client);
+    return client;
+  }
+
+  /** Starts a statement, and returns when its backend shows that wait event. */
+  async function waiting(client: pg.Client, sql: string, event: string) {
+    const pid = (await client.query('select pg_backend_pid() as pid')).rows[0].pid;
+    let isOver = false;
+    const outcome = client
+      .query(sql)
+      .then(
+        () => 'success',
+        (error) => error.code ?? error.message,
+      )
+      .finally(() => {
+        isOver = true;
+      });
+    const untilWaiting = () =>
+      until(
+        `the statement waits for ${event}`,
+        async () => {
+          assert.ok(!isOver, 'the statement has ended');
+          return (
+            (await run(`select from pg_stat_activity where pid = ${pid} and wait_event = '${event}'`))
+              .length > 0
+          );
+        },
+        10_000,
+      );
+    await untilWaiting();
+    return { pid, outcome, untilWaiting };
+  }
+
+  /** A new session shows a setting once the postmaster has it. Commits wait only when the checkpointer has it too. */
+  async function waitFor(standbys: string): Promise<void> {
+    await pair.master.changeSettings({ synchronous_standby_names: standbys });
+    await until(
+      'the setting shows',
+      async () =>
+        (await run('show synchronous_standby_names'))[0]?.['synchronous_standby_names'] === standbys,
+    );
+    await run('checkpoint');
+  }
+
+  before(async () => {
+    await pair.create({
+      ...gateSettings(folder ?? ''),
+      max_prepared_transactions: '5',
+      autovacuum: 'on',
+      autovacuum_naptime: '1s',
+    });
+    await run(`create role app login; grant all on t to app;
+      create procedure twice(g int) language plpgsql as $$ begin insert into t values (g); commit; insert into t values (-g); end $$`);
+  });
+
+  after(async () => {
+    await Promise.all(clients.map((client) => client.end().catch(() => undefined)));
+    await pair.remove();
+  });
+
+  test('is plain PostgreSQL until it is armed', async () => {
+    assert.equal(await show('gate_state'), 'unarmed');
+    await run('insert into t values (1)');
+  });
+
+  test('refuses every kind of commit while it is closed, and says how to open it', async () => {
+    await order('forever');
+    await run(`begin; insert into t values (2); prepare transaction 'early'`);
+    await order(0);
+    for (const sql of [
+      'insert into t values (2)',
+      'set synchronous_commit = off; insert into t values (2)',
+      'call twice(2)',
+      `begin; insert into t values (2); prepare transaction 'late'`,
+      `commit prepared 'early'`,
+      `rollback prepared 'early'`,
+      'create table u ()',
+    ])
+      await assert.rejects(run(sql), { ...closed, hint: /ALTER SYSTEM SET pg_keeper.gate = off/ }, sql);
+    assert.equal(await has(2), false);
+    await order('forever');
+    await run(`commit prepared 'early'`);
+    assert.equal(await has(2), true);
+  });
+
+  test('leaves reads, temporary data and autovacuum alone', async () => {
+    const client = await session();
+    await client.query(
+      'create temporary table scratch (g int); create table busy as select generate_series(1, 1000)',
+    );
+    await order(0);
+    await client.query('insert into scratch select g from t');
+    await client.end();
+    const analysed = `select from pg_stat_user_tables where relname = 'busy' and last_autoanalyze is not null`;
+    await until('autovacuum has analysed the table', async () => (await run(analysed)).length > 0);
+    assert.equal((await run(`select from pg_class where relname = 'scratch'`)).length, 0);
+  });
+
+  test('closes by itself when the time is over', async () => {
+    await order(500);
+    await until('the gate is closed', async () => (await show('gate_state')) === 'closed');
+    await assert.rejects(run('insert into t values (3)'), {
+      ...closed,
+      detail: /lease of this server ended/,
+    });
+  });
+
+  test('lets a commit wait until it opens, or until the client cancels', async () => {
+    await order(0, 60_000);
+    const cancelled = await waiting(await session(), 'insert into t values (4)', 'Extension');
+    const patient = await waiting(await session(), 'insert into t values (5)', 'Extension');
+    await run(`select pg_cancel_backend(${cancelled.pid})`);
+    assert.equal(await cancelled.outcome, '57014');
+    await order(60_000);
+    assert.equal(await patient.outcome, 'success');
+    assert.deepEqual([await has(4), await has(5)], [false, true]);
+  });
+
+  test('passes a worker, and no role that only takes its name', async () => {
+    await order(0);
+    const [worker, app] = [await session(), await session('app')];
+    for (const client of [worker, app]) await client.query(`set application_name = 'pgk master:ready n1'`);
+    await worker.query('insert into t values (6)');
+    await assert.rejects(app.query('insert into t values (7)'), closed);
+    await assert.rejects(app.query(`set pg_keeper.gate_order = '${await show('gate_run')} 0 0'`), {
+      code: '42501',
+    });
+    await assert.rejects(app.query('set pg_keeper.gate = off'), { code: '55P02' });
+    assert.equal(await show('gate_state'), 'closed');
+  });
+
+  test('refuses a malformed order, and ignores one for another run', async () => {
+    for (const text of ['', 'open', '1 2', '1 2 3 4', '1 -2 3', '1 2 soon', `1 2 ${'9'.repeat(23)}`])
+      await assert.rejects(run(`set pg_keeper.gate_order = '${text}'`), { code: '22023' }, text);
+    await run(`set pg_keeper.gate_order = '1 300 forever'`);
+    assert.equal(await show('gate_state'), 'closed');
+  });
+
+  test('never reports a cancelled wait for standbys as a success', async () => {
+    await order('forever');
+    await run(`begin; insert into t values (10); prepare transaction 'one'`);
+    await waitFor('absent');
+    const waits = [];
+    for (const sql of [
+      'insert into t values (11)',
+      'call twice(12)',
+      `commit prepared 'one'`,
+      `begin; insert into t values (13); prepare transaction 'two'`,
+    ]) {
+      const client = await session();
+      const wait = await waiting(client, sql, 'SyncRep');
+      for (let i = 0; i < 2; i++) {
+        const warned = new Promise((resolve) => client.once('notice', resolve));
+        await run(`select pg_cancel_backend(${wait.pid})`);
+        await warned;
+        await wait.untilWaiting();
+      }
+      waits.push(wait);
+    }
+    await waitFor('n2');
+    await run(`set synchronous_commit = local; insert into t values (14)`);
+    assert.deepEqual(await Promise.all(waits.map(({ outcome }) => outcome)), Array(4).fill('success'));
+    await run(`commit prepared 'two'`);
+  });
+
+  test('ends the connection without an answer if it closes during a commit', async () => {
+    await run(`begin; insert into t values (20); prepare transaction 'one'`);
+    await waitFor('absent');
+    const waits = [];
+    for (const sql of ['insert into t values (21)', 'call twice(22)', `commit prepared 'one'`])
+      waits.push(await waiting(await session(), sql, 'SyncRep'));
+    await order(0);
+    await waitFor('');
+    for (const { outcome } of waits) assert.match(await outcome, /Connection terminated/);
+    assert.deepEqual(
+      [await has(20), await has(21), await has(22), await has(-22)],
+      [true, true, true, false],
+    );
+  });
+
+  test('starts closed after a restart, even if a pause had opened it', async () => {
+    await order('forever');
+    await pair.master.restart();
+    await assert.rejects(run('insert into t values (30)'), {
+      ...closed,
+      detail: /No pgkeeper worker has confirmed/,
+    });
+  });
+
+  test('opens by the setting, without a worker', async () => {
+    await run('alter system set pg_keeper.gate = off');
+    await run('select pg_reload_conf()');
+    await until('the gate is off', async () => (await show('gate_state')) === 'off');
+    await run('insert into t values (31)');
+    await run('alter system reset pg_keeper.gate');
+    await run('select pg_reload_conf()');
+    await until('the gate is closed', async () => (await show('gate_state')) === 'closed');
+  });
+
+  test('is not armed in a copy of the server', async () => {
+    await pair.standby.stop();
+    await pair.rejoin('--copy');
+    assert.ok(existsSync(join(pair.standby.dataDirectory, 'pgkeeper.gate')));
+    assert.equal(await show('gate_state', pair.standby), 'unarmed');
+  });
+
+  test('stays disarmed across a restart', async () => {
+    await disarmGate(await session());
+    await pair.master.restart();
+    await run('insert into t values (32)');
+  });
+
+  test('does nothing unless it is preloaded', async () => {
+    await pair.master.changeSettings({ shared_preload_libraries: '' });
+    await pair.master.restart();
+    const client = await session();
+    const notices: string[] = [];
+    client.on('notice', ({ message }) => notices.push(message ?? ''));
+    await client.query(`load 'pg_keeper'`);
+    await client.query('insert into t values (33)');
+    assert.deepEqual(notices, ['the commit gate of pg_keeper is not active']);
+  });
+});
