@@ -69,7 +69,8 @@ export class Site {
 
   /** Starts a client that writes to the master of `cluster`, with a pause of 5 ms after each write. */
   startWriter(cluster: TestCluster): Writer {
-    const servers = cluster.nodes.map(({ server }) => server);
+    // A client that writes lists only the nodes, because a replica never becomes master.
+    const servers = cluster.nodes.slice(0, cluster.options.nodes).map(({ server }) => server);
     // The number 2 is taken by the client that writes through HAProxy.
     const writer = new Writer({ servers, number: this.#writers.length + 3, pauseMs: 5 });
     this.#writers.push(writer);
