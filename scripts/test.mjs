@@ -57,6 +57,7 @@ const rareFiles = [
   'clone-command',
   'durability',
   'from-patroni',
+  'gate-cluster',
   'lags-and-history',
   'logical-leftovers',
   'logical-slots',

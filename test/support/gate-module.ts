@@ -19,6 +19,9 @@ import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const extension = join(root, 'extension');
 
+/** The reason to give if `gateFolder` returns null. */
+export const whyNoGate = 'the commit gate needs a C compiler and the server’s headers';
+
 /** The folder with pg_keeper.so, or null without a compiler or the server's headers. A warning fails the build. */
 export function gateFolder({ binDirectory, version }: PostgresInstallation): string | null {
   const hash = createHash('sha256').update(binDirectory + version);
