@@ -266,7 +266,7 @@ export class FaultScene {
       'the cluster has recovered',
       async () => {
         const master = await this.cluster.master();
-        if (master === null) return null;
+        if (master === null || (await this.#hasRival(master))) return null;
         await this.cluster.untilSettled(master.name, 3000);
         await untilAllVote(this.cluster, master.name);
         return master;
@@ -274,6 +274,15 @@ export class FaultScene {
       recoveryTimeoutMs,
       100,
     );
+  }
+
+  /** An old master that still runs looks settled by its own views, and waiting for its votes would time out. */
+  async #hasRival(master: TestNode): Promise<boolean> {
+    const others = this.cluster.nodes.filter((node) => node !== master);
+    const found = others.map(({ server }) =>
+      server.poll('select where not pg_is_in_recovery()').catch(() => []),
+    );
+    return (await Promise.all(found)).flat().length > 0;
   }
 
   /** The events of the current case. */
