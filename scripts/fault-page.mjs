@@ -44,7 +44,7 @@ The saturation case runs three busy loops for each processor, \`dd conv=fsync\` 
 | column | meaning |
 |---|---|
 | lost | Acknowledged rows that the final master does not have. Must be 0 while synchronous replication is on. |
-| overlap | How long two servers wrote at the same time. A row counts at the time of its acknowledgement. If the final master has the row, it counts at the time it was sent, because it was written before the promotion and only the answer was late. Must be 0, except in one case without synchronous replication: a frozen master that resumes acknowledges the commits that were under way. |
+| overlap | How long two servers wrote at the same time. A row counts at the time of its acknowledgement. If the final master has the row, it counts at the time it was sent, because it was written before the promotion and only the answer was late. Must be 0 with synchronous replication. Without it, there are two exceptions: a frozen master that resumes acknowledges the commits that were under way, and only [the commit gate](#the-commit-gate) stops a master that has neither worker nor guard. |
 | no writes | The longest time between the fault and the recovery in which no client had a row acknowledged. This is a measurement, not a guarantee. |
 | promoted | How many servers were promoted. 0 means that the master stayed. |
 | explain | The successor that \`pgkeeper explain\` named just before the master crashed, and the node that took over without an operator if that differs. If it names nobody, no standby may take over. Otherwise a node from its ranking must take over, unless the master is back first. Clients keep writing, so the order can change. |
@@ -57,15 +57,50 @@ function suitesOf(all) {
   const suites = [...new Set(all.map(({ suite }) => suite))];
   return suites
     .map((suite) => {
-      const rows = all.filter((record) => record.suite === suite).map(rowOf);
+      const records = all.filter((record) => record.suite === suite);
       return `## ${suite[0].toUpperCase()}${suite.slice(1)}
 
-| case | lost | overlap, ms | no writes, ms | promoted | explain | events |
+${lateRowsOf(records)}| case | lost | overlap, ms | no writes, ms | promoted | explain | events |
 |---|---|---|---|---|---|---|
-${rows.join('\n')}
+${records.map(rowOf).join('\n')}
 `;
     })
     .join('\n');
+}
+
+/** The headings of the kinds of commit in test/support/pinned-client.ts. */
+const commitKinds = {
+  plain: 'plain commit',
+  local: '`synchronous_commit = local`',
+  off: '`synchronous_commit = off`',
+  prepared: '`COMMIT PREPARED`',
+  procedure: '`COMMIT` in a procedure',
+};
+
+/** The table that compares cases with and without the commit gate; '' if there are none. */
+function lateRowsOf(records) {
+  const all = records.flatMap(({ measured }) => measured?.lateRows ?? []);
+  if (all.length === 0) return '';
+  const faults = [...new Set(all.map(({ fault }) => fault))];
+  const kinds = Object.keys(commitKinds);
+  const rows = all
+    .sort((a, b) => faults.indexOf(a.fault) - faults.indexOf(b.fault))
+    .map(
+      ({ fault, hasGate, counts }) =>
+        `| ${fault} | ${hasGate ? 'with' : 'without'} | ${kinds.map((kind) => counts[kind]).join(' | ')} |`,
+    );
+  return `The first table counts the rows that the old master acknowledged after the new master's first. Each kind of commit has two more
+clients, which stay on the old master and go on for 1 s after the failover, the boot or the resume. With the gate, every count must be 0.
+A suspended host is a frozen one whose server resumes before its worker, its guard and its links to the other hosts. There, only
+commits sent after the resume count.
+
+| fault | gate | ${Object.values(commitKinds).join(' | ')} |
+|---|---|${'---|'.repeat(kinds.length)}
+${rows.join('\n')}
+
+The second table has the usual measurements, which leave those clients out.
+
+`;
 }
 
 function predictionText(prediction) {

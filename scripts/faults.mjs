@@ -32,7 +32,7 @@ const paceOf = measurePace();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
-  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks double-faults sync-off one-address'.split(
+  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks double-faults sync-off gate one-address'.split(
     ' ',
   );
 const place = (file) => [...order, basename(file, '.test.js')].indexOf(basename(file, '.test.js'));

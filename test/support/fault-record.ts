@@ -31,6 +31,15 @@ export interface Measured {
   readonly silenceMs: number;
   readonly promotions: number;
   readonly prediction: Prediction | null;
+  readonly lateRows: LateRows | null;
+}
+
+/** The rows that the old master acknowledged after the new master's first, by the kind of commit. */
+export interface LateRows {
+  /** The same for the case with the commit gate and the case without it. */
+  readonly fault: string;
+  readonly hasGate: boolean;
+  readonly counts: Readonly<Record<string, number>>;
 }
 
 /** What `explain` said just before the master crashed, and what happened. Null = nobody. */

@@ -11,6 +11,7 @@ import { until } from '../../src/testbed/until.js';
 import { assertOnePrimary } from './fault-primaries.js';
 import {
   keepRecord,
+  type LateRows,
   longestSilence,
   type Measured,
   overlapSince,
@@ -33,6 +34,8 @@ export interface Expected {
    * replication.
    */
   readonly mayOverlap?: boolean;
+  /** What the case has counted itself, for the report. */
+  readonly lateRows?: LateRows;
 }
 
 export interface CaseOptions {
@@ -128,6 +131,7 @@ async function runCase(
       silenceMs: longestSilence(rows, scene.since, end),
       promotions: scene.decided('promoted'),
       prediction: scene.prediction(),
+      lateRows: expected.lateRows ?? null,
     };
     keepRecord({
       cluster: facts,
