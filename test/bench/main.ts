@@ -4,10 +4,12 @@ import { cpus, totalmem } from 'node:os';
 import { readArguments, wrongUsage } from '#arguments';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { messageOf } from '../../src/text/error-text.js';
+import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { whyNoHosts } from '../support/hosts.js';
 import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
 import { type Figure, figureTable, type Results, ratioTable } from './figure.js';
+import { measureGate } from './gate.js';
 import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
@@ -24,6 +26,7 @@ const cases = {
   replicas: { runs: 3, what: 'a crash with 3 nodes and 8 replicas, against 3 nodes alone' },
   pgbench: { runs: 5, what: 'a crash under pgbench, against the same by hand' },
   slow: { runs: 3, what: 'a crash with round trips of 20 ms, against the same by hand; needs root' },
+  gate: { runs: 9, what: 'a crash and pgbench with the commit gate, against the same without it' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
   http: { runs: 1, what: 'the latency of GET /primary' },
@@ -134,6 +137,11 @@ await run(
   ['slow'],
   (runs) => measureSlowLinks(site, runs),
   () => whyNoHosts() ?? whyNoSlowLinks(),
+);
+await run(
+  ['gate'],
+  (runs) => measureGate(site, gateFolder(installation) ?? '', runs),
+  () => (gateFolder(installation) === null ? whyNoGate : null),
 );
 await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));
 await run(['commits'], (runs) => measureCommits(site, runs));

@@ -1,4 +1,4 @@
-/** Load from pgbench, for a crash on a busy machine. */
+/** Load from pgbench, for a crash on a busy machine and for the cost of a commit. */
 import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -12,11 +12,22 @@ export async function createPgbenchTables(master: TestServer): Promise<void> {
   await promisify(execFile)(programOf(master), ['-i', '-q', '-s', '2', master.conninfo()]);
 }
 
+/** With -N the clients do not queue for the two rows of pgbench_branches. */
+function loadOn(master: TestServer, seconds: number): string[] {
+  return ['-n', '-N', '-c', String(pgbenchClients), '-T', String(seconds), master.conninfo()];
+}
+
+/** Transactions a second. */
+export async function pgbenchRate(master: TestServer, seconds: number): Promise<number> {
+  const { stdout } = await promisify(execFile)(programOf(master), loadOn(master, seconds));
+  const rate = /^tps = ([\d.]+)/m.exec(stdout)?.[1];
+  if (rate === undefined) throw new Error(`pgbench printed no rate: ${stdout}`);
+  return Number(rate);
+}
+
 /** Keeps pgbench running while `work` runs, or until `master` dies. */
 export async function underPgbench<T>(master: TestServer, work: () => Promise<T>): Promise<T> {
-  // With -N the clients do not queue for the two rows of pgbench_branches.
-  const args = ['-n', '-N', '-c', String(pgbenchClients), '-T', '600', master.conninfo()];
-  const child = spawn(programOf(master), args, { stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn(programOf(master), loadOn(master, 600), { stdio: ['ignore', 'ignore', 'pipe'] });
   let errors = '';
   child.stderr.on('data', (text: Buffer) => {
     errors += text.toString();

@@ -19,6 +19,8 @@ export interface Layout {
   readonly keepaliveTime?: string;
   /** The round trip between two nodes. The client's is half of it. Default: all nodes are on loopback. */
   readonly roundTripMs?: number;
+  /** Extra settings for every server of a cluster with workers. */
+  readonly settings?: Readonly<Record<string, string>>;
 }
 
 export const failoverTimeMs = 3000;
@@ -44,7 +46,8 @@ export class Site {
     const cluster = await this.#cluster(layout, {
       keepaliveTime: layout.keepaliveTime ?? '1s',
       syncNames: `ANY 1 (${namesOf(layout).join(', ')})`,
-      ...(layout.replicas === undefined ? {} : { settings: replicationRoom, makeServers }),
+      settings: { ...(layout.replicas === undefined ? {} : replicationRoom), ...layout.settings },
+      ...(layout.replicas === undefined ? {} : { makeServers }),
     });
     await cluster.create();
     for (let i = 1; i <= (layout.replicas ?? 0); i++) await addReplica(cluster, `r${i}`);

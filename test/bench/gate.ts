@@ -1,0 +1,78 @@
+/** Benchmark case `gate`: what the commit gate costs a commit and a failover. */
+import type { TestCluster } from '../../src/testbed/cluster.js';
+import { gateSettings } from '../support/gate-module.js';
+import { median, type Results } from './figure.js';
+import { createPgbenchTables, pgbenchClients, pgbenchRate } from './pgbench.js';
+import type { Site } from './site.js';
+import { inTurns } from './turns.js';
+import { WithPgkeeper } from './with-pgkeeper.js';
+
+/** The speed of a machine drifts by more than 2 %, so many short runs compare better than a few long ones. */
+const pairsPerRun = 2;
+const rateSeconds = 2;
+
+/** `folder` contains the module. */
+export async function measureGate(site: Site, folder: string, runs: number): Promise<Results> {
+  const gated = await site.managed({ settings: gateSettings(folder) });
+  const plain = await site.managed();
+  const [gate] = await gated
+    .node('n1')
+    .server.query<{ state: string }>(`select current_setting('pg_keeper.gate_state') as state`);
+  if (gate?.state !== 'open') throw new Error(`the gate of the master is ${gate?.state}, not open`);
+
+  // The crashes come first, because the WAL of pgbench would slow down every rewind.
+  const [name, baseName] = ['crash with the commit gate', 'the same without it'];
+  const [withGate, without] = [new WithPgkeeper(site, gated), new WithPgkeeper(site, plain)];
+  const [values = [], base = []] = await inTurns([
+    { name, runs, measure: () => withGate.crash() },
+    { name: baseName, runs, measure: () => without.crash() },
+  ]);
+  const rates = await ratePairs(gated, plain, runs * pairsPerRun);
+  const load = `pgbench, ${pgbenchClients} clients`;
+  const percent = (value: number, of: number) => 100 * (value / of - 1);
+  return {
+    ratios: [{ name, values, baseName, base, target: 1.1 }],
+    figures: [
+      { name: `${load}, with the commit gate`, unit: '1/s', values: rates.map((pair) => pair.gated) },
+      { name: `${load}, without it`, unit: '1/s', values: rates.map((pair) => pair.plain) },
+      {
+        name: `${load}: change with the gate, in each pair of runs (target: median above -2)`,
+        unit: '%',
+        values: rates.map((pair) => percent(pair.gated, pair.plain)),
+        digits: 1,
+      },
+      {
+        name: `${name}: change of the median (target: below 10)`,
+        unit: '%',
+        values: [percent(median(values), median(base))],
+        digits: 1,
+      },
+      { name: `${name}: acknowledged rows lost, all runs`, unit: 'rows', values: [withGate.lostRows] },
+    ],
+  };
+}
+
+/** Each cluster goes first in every other pair, because a run inherits the disk writes of the one before. */
+async function ratePairs(gated: TestCluster, plain: TestCluster, pairs: number) {
+  const masters = { gated: await loadedMaster(gated), plain: await loadedMaster(plain) };
+  const rates: Record<keyof typeof masters, number>[] = [];
+  for (let i = 0; i < pairs; i++) {
+    const pair = { gated: 0, plain: 0 };
+    for (const side of i % 2 === 0 ? (['gated', 'plain'] as const) : (['plain', 'gated'] as const))
+      pair[side] = await pgbenchRate(masters[side], rateSeconds);
+    rates.push(pair);
+    process.stderr.write(
+      `pgbench ${i + 1}/${pairs}: ${pair.gated.toFixed(0)}/s with the gate, ${pair.plain.toFixed(0)}/s without\n`,
+    );
+  }
+  return rates;
+}
+
+/** Creates the tables, and fills the caches with a run that does not count. */
+async function loadedMaster(cluster: TestCluster) {
+  const master = await cluster.master();
+  if (master === null) throw new Error('the cluster has no master');
+  await createPgbenchTables(master.server);
+  await pgbenchRate(master.server, rateSeconds);
+  return master.server;
+}
