@@ -4,7 +4,7 @@
  */
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLease, leaseUntil } from './lease/lease.js';
-import { mayGoOn } from './lease/pause.js';
+import { hasLastedInPause, mayGoOn } from './lease/pause.js';
 import { isReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs } from './model/types.js';
@@ -50,7 +50,10 @@ function openUntil(k: Keeper): number | null {
   const { role } = k;
   switch (role.kind) {
     case 'master':
-      return mayGoOn(k) ? Number.POSITIVE_INFINITY : leaseUntil(k);
+      if (!mayGoOn(k)) return leaseUntil(k);
+      // A new session may hide a restart, during which another node was elected. The last order then stays in
+      // force: it keeps the gate open only if the server did not restart.
+      return hasLastedInPause(k) ? Number.POSITIVE_INFINITY : null;
     case 'electing':
       if (mayHaveLeftRecovery(role)) return leaseUntil(k);
       // A restarted worker leaves the gate to its predecessor's lease, so that clients notice no restart.

@@ -68,8 +68,13 @@ export function isLeftAlone(k: Keeper): boolean {
  */
 export function mayGoOn(k: Keeper): boolean {
   if (!isLeftAlone(k)) return false;
-  const hasLasted = ownLink(k).openedAt <= (k.pausedAt?.ledAt ?? Number.NEGATIVE_INFINITY);
+  const hasLasted = hasLastedInPause(k);
   return hasLasted || (k.registry?.syncNeeded ?? 0) > 0;
+}
+
+/** Whether the local session has stayed open since this node last led in the present pause. */
+export function hasLastedInPause(k: Keeper): boolean {
+  return ownLink(k).openedAt <= (k.pausedAt?.ledAt ?? Number.NEGATIVE_INFINITY);
 }
 
 /** Called when the lease is gone. Returns true if this master goes on anyway. */
