@@ -51,6 +51,8 @@ export class Checkers implements ServerWatcher {
   allowedLosses = 0;
   allowedOverlaps = 0;
   promotions = 0;
+  /** When a server was last promoted, or first wrote a new epoch. */
+  lastElectedAt = Number.NEGATIVE_INFINITY;
   /** The newest cluster state that is known to be on a majority. */
   established: RowRecord | null = null;
   /** When the first cluster state of the current epoch was established. */
@@ -175,6 +177,8 @@ export class Checkers implements ServerWatcher {
     const record = server.branch.rows.at(-1);
     if (record !== undefined) {
       this.#recordOf.set(record.row, record);
+      if (this.#elected.every(({ epoch }) => epoch !== record.row.epoch))
+        this.lastElectedAt = this.#world.now;
       this.#elected.push({ epoch: record.row.epoch, branch: server.branch });
     }
     this.#checkMembers(server, server.branch.acked, 'when a cluster state was written');
@@ -267,6 +271,7 @@ export class Checkers implements ServerWatcher {
 
   promoted(server: Server): void {
     this.promotions += 1;
+    this.lastElectedAt = this.#world.now;
     this.#elected.push({ epoch: ballotOf(server.configuration.primaryConninfo), branch: server.branch });
     if (this.steady)
       this.#violateUnlessExempt('L2', `${server.name} was promoted although the master had not failed`);

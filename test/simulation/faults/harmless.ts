@@ -7,7 +7,7 @@ import type { Violation } from '../checks/checkers.js';
 import { Cluster, type Topology } from '../model/cluster.js';
 import type { WorkerClass } from '../model/host.js';
 import { Random } from '../model/random.js';
-import { describe, problemOf, topologyOf } from '../runs/run.js';
+import { describe, drawGates, problemOf, topologyOf } from '../runs/run.js';
 import { type Fault, type FaultKind, harmlessKinds } from './fault-plan.js';
 import { schedule } from './faults.js';
 
@@ -83,10 +83,14 @@ export function runHarmless(seed: number, workerClass: WorkerClass, recording = 
       if (world.now > until) watcher.violate('L1', `${problemOf(cluster)}: ${describe(cluster)}`);
     }
   };
+  drawGates(cluster, seed);
   cluster.start();
   runUntilHealthy();
   world.runUntil(world.now + 2 * topology.settings.leaseTtlMs);
   watcher.steady = true;
+  const failedCommits = () =>
+    cluster.hosts.reduce((sum, { server }) => sum + (server.gate?.failedCommits ?? 0), 0);
+  const failedBefore = failedCommits();
   while (faults.length < faultsPerRun && !world.halted) {
     const fault = draw(random, cluster);
     faults.push(fault);
@@ -94,6 +98,7 @@ export function runHarmless(seed: number, workerClass: WorkerClass, recording = 
     world.runUntil(fault.at + fault.forMs + 1000);
     runUntilHealthy();
     world.runUntil(world.now + topology.settings.leaseTtlMs);
+    if (failedCommits() > failedBefore) watcher.violate('L3', 'a commit failed at the gate');
   }
   return { violation: watcher.violations[0] ?? null, faults, cluster };
 }

@@ -2,10 +2,11 @@
  * Simulated clients. Each server has a local writer, which is never cut off and writes whenever the server
  * accepts writes. A commit counts as acknowledged when the server sends the answer, even if it never arrives.
  */
+import { passGate } from './gate.js';
 import { Connection } from './network.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
-import { waitForStandbys } from './sync-replication.js';
+import { beforeAnswer, waitForStandbys } from './sync-replication.js';
 import type { World } from './world.js';
 
 export class Writer {
@@ -13,13 +14,16 @@ export class Writer {
   readonly #world: World;
   /** The current upper bound of the pause before the next write, in ms. */
   readonly #pauseMs: () => number;
+  /** The client has set synchronous_commit = local. */
+  readonly #isLocal: boolean;
   #session: Session | null = null;
   #pending = false;
   #stopped = false;
   /** The time of the next write. Infinity while the server accepts no writes. */
   #nextAt = Number.POSITIVE_INFINITY;
 
-  constructor(server: Server, pauseMs: () => number) {
+  constructor(server: Server, pauseMs: () => number, isLocal = false) {
+    this.#isLocal = isLocal;
     this.#server = server;
     this.#world = server.around.world;
     this.#pauseMs = pauseMs;
@@ -56,10 +60,19 @@ export class Writer {
     if (this.#pending) return;
     this.#pending = true;
     session.running = true;
+    passGate(server, (isOpen) => (isOpen ? this.#commit(session) : this.#finish()));
+  }
+
+  #commit(session: Session): void {
+    const server = this.#server;
     server.after(server.diskMs + this.#world.random.tail(1, 30), () => {
       if (!session.alive || server.inRecovery) return this.#finish();
       const lsn = server.append(100);
-      waitForStandbys(server, session, lsn, () => this.#finish());
+      if (!this.#isLocal) return waitForStandbys(server, session, lsn, () => this.#finish());
+      beforeAnswer(session, (mayAnswer) => {
+        if (mayAnswer) server.around.acknowledgedLocally(server);
+        this.#finish();
+      });
     });
   }
 

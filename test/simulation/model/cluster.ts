@@ -2,10 +2,12 @@
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { CoreSettings, Registry, Voter } from '../../../src/core/model/types.js';
 import { Checkers, type Violation } from '../checks/checkers.js';
+import { ClosedGates, localCommitProblem } from '../checks/gate.js';
 import { twoPrimaries } from '../checks/one-primary.js';
 import { checkReplicaDecision } from '../checks/replicas.js';
 import { Writer } from './clients.js';
 import { type Configuration, canonical } from './configuration.js';
+import { GateModel } from './gate.js';
 import { Host, type WorkerClass } from './host.js';
 import { type Machine, Network } from './network.js';
 import type { Pool } from './pools.js';
@@ -51,7 +53,12 @@ export class Cluster implements Surroundings {
   added = 0;
   /** How many switchovers have been requested. */
   requests = 0;
-  readonly #writers = new Map<Server, Writer>();
+  readonly #writers = new Map<Server, readonly Writer[]>();
+  /** Servers with the module have a second client, which sets synchronous_commit = local. */
+  hasLocalCommits = false;
+  readonly #closedGates = new ClosedGates();
+  readonly #seed: number;
+  readonly #noGuarantees: boolean;
   /** Until this time, clients write more often. */
   #busyUntil = 0;
   /** Until this time, clients write at their highest rate. */
@@ -75,6 +82,8 @@ export class Cluster implements Surroundings {
     this.network = new Network(this.world, topology.nodes + topology.witnesses, topology.latencyMs);
     const noGuarantees =
       topology.nodes === 2 && topology.witnesses === 0 && topology.settings.quorum === 'auto';
+    this.#seed = seed;
+    this.#noGuarantees = noGuarantees;
     this.watcher = new Checkers(
       this.world,
       {
@@ -98,6 +107,8 @@ export class Cluster implements Surroundings {
       },
       ran: (host: Host) => {
         if (!noGuarantees) this.twoPrimaries ??= twoPrimaries(host, this.hosts);
+        const problem = this.#closedGates.problemOf(host);
+        if (problem !== null) this.watcher.violate('L3', problem);
       },
       workerFailed: (host: Host, error: unknown) =>
         this.watcher.violate('X1', `the worker of ${host.name} threw an error: ${errorText(error)}`),
@@ -151,6 +162,18 @@ export class Cluster implements Surroundings {
     server.onFatal = heardFatal;
     this.#servers.set(name, server);
     return server;
+  }
+
+  /** Loads the module of the commit gate on these hosts. Call it before `start`. */
+  loadGate(hosts: readonly Host[]): void {
+    for (const { server, index } of hosts)
+      server.gate = new GateModel(server, new Random(this.#seed, 100 + index));
+  }
+
+  acknowledgedLocally(server: Server): void {
+    if (this.#noGuarantees || server.gate?.state !== 'open') return;
+    const problem = localCommitProblem(this, server);
+    if (problem !== null) this.watcher.violate('S1', problem);
   }
 
   /** Finds a server by its name or by an additional address. */
@@ -217,17 +240,21 @@ export class Cluster implements Surroundings {
   }
 
   startWriters(): void {
-    for (const { server } of this.hosts)
-      this.#writers.set(server, new Writer(server, () => this.#writePauseMs()));
+    const pauseMs = () => this.#writePauseMs();
+    for (const { server } of this.hosts) {
+      const writers = [new Writer(server, pauseMs)];
+      if (this.hasLocalCommits && server.gate !== null) writers.push(new Writer(server, pauseMs, true));
+      this.#writers.set(server, writers);
+    }
   }
 
   stopWriters(): void {
-    for (const writer of this.#writers.values()) writer.stop();
+    for (const writer of [...this.#writers.values()].flat()) writer.stop();
     this.#writers.clear();
   }
 
   becameWritable(server: Server): void {
-    this.#writers.get(server)?.wake();
+    for (const writer of this.#writers.get(server) ?? []) writer.wake();
   }
 
   /** Makes clients write more often, during a fault and the recovery from it. */
@@ -240,7 +267,7 @@ export class Cluster implements Surroundings {
     const wasBusiest = this.world.now < this.#busiestUntil;
     this.#busiestUntil = Math.max(this.#busiestUntil, this.world.now + forMs);
     if (wasBusiest) return;
-    for (const writer of this.#writers.values()) writer.wake();
+    for (const writer of [...this.#writers.values()].flat()) writer.wake();
   }
 
   #writePauseMs(): number {
@@ -262,6 +289,8 @@ export class Cluster implements Surroundings {
     const row = server.row;
     const host = this.hosts.find((candidate) => candidate.server === server);
     if (row === null || host === undefined || row.syncWished > 0) return false;
+    // An armed gate needs neither worker nor guard to end the acknowledgements.
+    if (server.gate !== null && server.gate.state !== 'unarmed') return false;
     const { now } = this.world;
     const { leaseTtlMs } = this.topology.settings;
     const isIdle = host.worker === null || host.stalled;

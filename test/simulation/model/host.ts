@@ -8,6 +8,7 @@ import { type ReasonRecord, sentence } from '../../../src/core/model/reasons.js'
 import type { CoreSettings } from '../../../src/core/model/types.js';
 import type { Emit, HookCall, Ports } from '../../../src/ports.js';
 import type { Worker } from '../../../src/worker/worker.js';
+import { GateLinkModel } from './gate-link.js';
 import { GuardModel } from './guard.js';
 import { HostClock } from './host-clock.js';
 import type { Machine } from './network.js';
@@ -214,6 +215,7 @@ export class Host implements Machine {
       },
       server: this.#ownServer,
       guard: this.guard.newLink(),
+      ...(this.server.gate === null ? {} : { gate: new GateLinkModel(this, this.server.gate) }),
       pools: new PoolsModel(this, guarded),
       hooks: { run: (call) => this.#hook(call, guarded) },
       log: {

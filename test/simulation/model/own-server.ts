@@ -172,6 +172,7 @@ export class OwnServerModel implements OwnServer {
           server.recovery.walFrom = upstream.recovery.walFrom;
           server.standbySignal = true;
           server.broken = false;
+          server.gate?.loseMark();
           server.around.watcher.flushed(server);
           server.say(`is a copy of ${upstream.name} up to ${server.end}`);
           startAgain(why);
@@ -203,6 +204,7 @@ export class OwnServerModel implements OwnServer {
           server.recovery.walFrom = upstream.recovery.walFrom;
           server.standbySignal = true;
           server.broken = false;
+          server.gate?.loseMark();
           server.around.watcher.flushed(server);
           server.say(`is rewound to ${realFork} and filled from ${upstream.name} up to ${server.end}`);
           startAgain('rewound with pg_rewind');

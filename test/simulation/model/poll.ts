@@ -107,5 +107,6 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     registry,
     retryOverride: configuration.shortRetry,
     overruled: server.inRecovery && server.overruled !== null && server.overruled === server.row?.version,
+    gate: server.gate === null ? undefined : { state: server.gate.state, run: server.gate.run },
   };
 }

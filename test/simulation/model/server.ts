@@ -7,6 +7,7 @@ import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
 import type { Configuration } from './configuration.js';
 import { canonical, namesOf } from './configuration.js';
 import { Execution } from './execution.js';
+import type { GateModel } from './gate.js';
 import type { Connection, Machine } from './network.js';
 import { Recovery } from './recovery.js';
 import { reloadProcesses } from './reload.js';
@@ -58,6 +59,8 @@ export class Server extends Execution {
   readonly kept = new Map<string, KeptRow>();
   /** A witness that was replaced can have another address. */
   address: string;
+  /** The commit gate, or null if the module is not loaded. */
+  gate: GateModel | null = null;
 
   // Volatile state.
   life: Life = 'down';
@@ -176,6 +179,7 @@ export class Server extends Execution {
     this.released = 0;
     this.waiters = [];
     this.recovery.reset();
+    this.gate?.start();
     this.say(`starts as ${this.inRecovery ? 'standby' : 'master'}`);
     const consistentMs = world.random.tail(400, 4000);
     if (!this.inRecovery) {

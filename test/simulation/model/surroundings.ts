@@ -44,6 +44,8 @@ export interface Surroundings {
   readonly flags: Map<Branch, string>;
   /** The server accepts writes from now on. */
   becameWritable(server: Server): void;
+  /** The server has acknowledged a commit with synchronous_commit = local. */
+  acknowledgedLocally(server: Server): void;
   /** NOTIFY pgkeeper. */
   notify(server: Server): void;
 }

@@ -9,17 +9,38 @@ import type { Session } from './session.js';
 export interface CommitWaiter {
   readonly lsn: number;
   readonly session: Session;
-  readonly done: () => void;
+  readonly done: (isAcknowledged: boolean) => void;
 }
 
 /** Acknowledges a locally flushed commit, either now or when the standbys have it. */
-export function waitForStandbys(server: Server, session: Session, lsn: number, done: () => void): void {
-  if (!server.waitingOn || server.released >= lsn) {
-    server.around.watcher.acknowledged(server, lsn, null);
-    done();
-    return;
-  }
-  server.waiters.push({ lsn, session, done });
+export function waitForStandbys(
+  server: Server,
+  session: Session,
+  lsn: number,
+  done: CommitWaiter['done'],
+): void {
+  if (!server.waitingOn || server.released >= lsn) answer(server, { lsn, session, done }, null);
+  else server.waiters.push({ lsn, session, done });
+}
+
+/** The gate's second check. If the gate stays closed, the session ends without an answer. */
+export function beforeAnswer(session: Session, then: (mayAnswer: boolean) => void): void {
+  const { server } = session;
+  if (server.gate === null) return then(true);
+  server.gate.wait((isOpen) => {
+    if (!isOpen) server.endSession(session, 'cut', 'the gate is closed');
+    then(session.alive);
+  });
+}
+
+function answer(server: Server, { lsn, session, done }: CommitWaiter, by: WalSender | null): void {
+  const releasedAt = server.world.now;
+  beforeAnswer(session, (mayAnswer) => {
+    // After a wait at the gate, the walsender's setting no longer shows what released the commit.
+    if (mayAnswer)
+      server.around.watcher.acknowledged(server, lsn, server.world.now === releasedAt ? by : null);
+    done(mayAnswer);
+  });
 }
 
 /** SyncRepReleaseWaiters, as this walsender runs it. */
@@ -57,18 +78,12 @@ export function releaseBy(server: Server, sender: WalSender): void {
   const ready = server.waiters.filter((waiter) => waiter.lsn <= upTo);
   if (ready.length === 0) return;
   server.waiters = server.waiters.filter((waiter) => waiter.lsn > upTo);
-  for (const waiter of ready) {
-    server.around.watcher.acknowledged(server, waiter.lsn, sender);
-    waiter.done();
-  }
+  for (const waiter of ready) answer(server, waiter, sender);
 }
 
 /** Clearing synchronous_standby_names releases all waiting commits as successful. */
 export function releaseAll(server: Server): void {
   const ready = server.waiters;
   server.waiters = [];
-  for (const waiter of ready) {
-    server.around.watcher.acknowledged(server, waiter.lsn, null);
-    waiter.done();
-  }
+  for (const waiter of ready) answer(server, waiter, null);
 }

@@ -118,6 +118,7 @@ export function run(options: RunOptions): RunResult {
     server.recovery.readsArchive = readsArchive;
   }
   if (options.topology === undefined) drawPriorities(cluster, new Random(seed, 8));
+  if (options.topology === undefined) drawGates(cluster, seed);
   options.prepare?.(cluster);
   const random = new Random(seed, 3);
   const failoverMs = failoverTimeMs({ ...topology.settings, name: '', seed: 1 });
@@ -164,6 +165,14 @@ export function run(options: RunOptions): RunResult {
 function drawPriorities({ hosts }: Cluster, random: Random): void {
   if (!random.chance(0.2)) return;
   for (const host of hosts.slice(random.integer(1, hosts.length - 1))) neverLeads(host);
+}
+
+/** Of ten clusters, three have the commit gate on all nodes, and two on a random choice of nodes. */
+export function drawGates(cluster: Cluster, seed: number): void {
+  const random = new Random(seed, 36);
+  const share = random.pick([0, 0, 0, 0, 0, 0.5, 0.5, 1, 1, 1]);
+  cluster.loadGate(cluster.hosts.filter(() => random.chance(share)));
+  cluster.hasLocalCommits = random.chance(0.5);
 }
 
 /** Plans a few bursts at varying distances. In half of the runs, a long quiet period precedes one of them. */
@@ -268,6 +277,7 @@ function repairAsOperator(cluster: Cluster): void {
     server.branch = master.branch;
     server.end = master.end;
     server.broken = false;
+    server.gate?.loseMark();
     cluster.watcher.flushed(server);
     server.standbySignal = true;
     server.alterSystem({ fenced: false, primaryConninfo: '' });
@@ -300,6 +310,10 @@ export function problemOf(cluster: Cluster): string | null {
   if (cluster.pool.paused) return 'PgBouncer is paused';
   if (request !== null) return `request ${request.id} is ${request.state}`;
   if (!/^master:(connected|async)$/.test(master.state)) return `${master.name} is ${master.state}`;
+  // A master that has other voters must be armed, or the checkers would excuse it.
+  const gate = master.server.gate?.state;
+  if (gate === 'closed' || (gate === 'unarmed' && row.voters.length > 1))
+    return `the gate of ${master.name} is ${gate}`;
   const registered = new Set(row.nodes.map((node) => node.name));
   for (const host of cluster.hosts) {
     if (host === master || !registered.has(host.name)) continue;

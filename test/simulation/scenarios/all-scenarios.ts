@@ -25,6 +25,7 @@ import { unseenRenewals } from './1-one-lease/unseen-renewals.js';
 import { votes } from './1-one-lease/votes.js';
 import { cancelledHandovers } from './2-hold-or-fence/cancelled-handovers.js';
 import { claimsWithoutHold } from './2-hold-or-fence/claims-without-hold.js';
+import { commitGate } from './2-hold-or-fence/commit-gate.js';
 import { deposedMasters } from './2-hold-or-fence/deposed-masters.js';
 import { handoverAfterFailover } from './2-hold-or-fence/handover-after-failover.js';
 import { interruptedSwitchovers } from './2-hold-or-fence/interrupted-switchovers.js';
@@ -115,6 +116,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
   '2-hold-or-fence': [
     ...cancelledHandovers,
     ...claimsWithoutHold,
+    ...commitGate,
     ...deposedMasters,
     ...handoverAfterFailover,
     ...interruptedSwitchovers,

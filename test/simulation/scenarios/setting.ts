@@ -13,6 +13,8 @@ export interface Setting {
   readonly onlyOnMaster?: boolean;
   /** Nodes with priority 0. */
   readonly neverMaster?: readonly string[];
+  /** Every node has the commit gate. 'local' adds clients with synchronous_commit = local. */
+  readonly gate?: true | 'local';
   readonly settings?: Partial<CoreSettings>;
 }
 
@@ -36,6 +38,8 @@ export function clusterOf(
     if (onlyOnMaster && host.name !== 'n1') host.server.alterSystem({ userNames: '' });
     if (neverMaster.includes(host.name)) neverLeads(host);
   }
+  if (setting.gate !== undefined) cluster.loadGate(cluster.hosts);
+  cluster.hasLocalCommits = setting.gate === 'local';
   return cluster;
 }
 

@@ -1,4 +1,5 @@
 /** Single commits and stalled streams, by which a scenario decides which node has which WAL. */
+import { passGate } from '../../model/gate.js';
 import { Connection } from '../../model/network.js';
 import type { WalReceiver } from '../../model/replication.js';
 import type { Server } from '../../model/server.js';
@@ -18,10 +19,13 @@ export function writeOnce(server: Server): Commit {
   const connection = new Connection(server.around.network, server.machine, server.machine);
   server.accept(connection, 'client', 'app', (session) => {
     if (typeof session === 'string' || !server.writable) return;
-    commit.lsn = server.append(100);
-    commit.branch = server.branch;
-    waitForStandbys(server, session, commit.lsn, () => {
-      commit.acknowledged = true;
+    passGate(server, (isOpen) => {
+      if (!isOpen || !session.alive) return;
+      commit.lsn = server.append(100);
+      commit.branch = server.branch;
+      waitForStandbys(server, session, commit.lsn, (isAcknowledged) => {
+        commit.acknowledged = isAcknowledged;
+      });
     });
   });
   return commit;
