@@ -59,6 +59,23 @@ tests:
               summary: 'Commits wait on n1 of cluster c.'
               description: 'Run pgkeeper status. Bring back the voters or standbys that it names.'
 
+  - name: a gate that stays closed on a writable server
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_gate_refuses_commits{cluster_name="c", node_name="n1"}'
+        values: 0 1 0 1x10
+    alert_rule_test:
+      - alertname: PgkeeperGateClosed
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: PgkeeperGateClosed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'The commit gate refuses commits on n1 of cluster c.'
+              description: 'Run pgkeeper status. Its worker has no lease, or cannot reach the gate; its log says which.'
+
   - name: a restart of a worker is no alert, a stopped worker is
     interval: 1m
     input_series:

@@ -30,6 +30,15 @@ groups:
           summary: 'Commits wait on {{ $labels.node_name }} of cluster {{ $labels.cluster_name }}.'
           description: 'Run pgkeeper status. Bring back the voters or standbys that it names.'
 
+      - alert: PgkeeperGateClosed
+        expr: pgkeeper_gate_refuses_commits == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The commit gate refuses commits on {{ $labels.node_name }} of cluster {{ $labels.cluster_name }}.'
+          description: 'Run pgkeeper status. Its worker has no lease, or cannot reach the gate; its log says which.'
+
       - alert: PgkeeperWorkerDown
         expr: up{job="pgkeeper"} == 0
         for: 1m

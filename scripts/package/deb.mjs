@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { copy, filesUnder, output, write } from './files.mjs';
+import { installGates } from './gate.mjs';
 import { description, maintainer, postgresMajors, summary, template, version } from './project.mjs';
 import { compressed, writeSystemTree } from './system-tree.mjs';
 
@@ -31,14 +32,17 @@ function writeDocuments(tree) {
   write(join(tree, 'usr/share/lintian/overrides/pgkeeper'), template('lintian-overrides'));
 }
 
-function control(runtime, sizeKiB) {
+function control(runtime, gates, sizeKiB) {
+  const glibc = [runtime.glibc, ...gates.glibc]
+    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+    .at(-1);
   const servers = ['postgresql', ...postgresMajors.map((major) => `postgresql-${major}`)];
   return `Package: pgkeeper
 Version: ${version}
 Architecture: ${runtime.names.deb}
 Maintainer: ${maintainer}
 Installed-Size: ${sizeKiB}
-Depends: libc6 (>= ${runtime.glibc}), libgcc-s1, libstdc++6
+Depends: libc6 (>= ${glibc}), libgcc-s1, libstdc++6
 Recommends: ${servers.join(' | ')}
 Section: database
 Priority: optional
@@ -48,12 +52,15 @@ ${description.map((line) => ` ${line}`).join('\n')}
 }
 
 function maintainerScript(functions, call) {
-  return ['#!/bin/sh\nset -e\n', template('worker-units.sh'), template(functions), `${call}\n`].join('\n');
+  return ['#!/bin/sh\nset -e\n', template('worker-units.sh'), ...functions.map(template), `${call}\n`].join(
+    '\n',
+  );
 }
 
 export function buildDeb({ program, runtime, work, out }) {
   writeSystemTree(work, program, 'vendor-completions');
   installExtension(work);
+  const gates = installGates(work);
   writeDocuments(work);
   const files = filesUnder(work);
   const sizeKiB = files.reduce((sum, name) => sum + Math.ceil(statSync(join(work, name)).size / 1024), 0);
@@ -62,12 +69,16 @@ export function buildDeb({ program, runtime, work, out }) {
       .update(readFileSync(join(work, name)))
       .digest('hex');
   write(join(work, 'DEBIAN/md5sums'), files.map((name) => `${md5(name)}  ${name}\n`).join(''));
-  write(join(work, 'DEBIAN/control'), control(runtime, sizeKiB));
+  write(join(work, 'DEBIAN/control'), control(runtime, gates, sizeKiB));
   // $2 is the previous version, and is empty at the first installation.
   const onUpgrade = 'if [ "$1" = configure ] && [ -n "$2" ]; then restart_workers deb-systemd-invoke; fi';
-  write(join(work, 'DEBIAN/postinst'), maintainerScript('restart-workers.sh', onUpgrade), 0o755);
-  const onRemoval = 'if [ "$1" = remove ]; then refuse_removal; fi';
-  write(join(work, 'DEBIAN/prerm'), maintainerScript('refuse-removal.sh', onRemoval), 0o755);
+  write(join(work, 'DEBIAN/postinst'), maintainerScript(['restart-workers.sh'], onUpgrade), 0o755);
+  const onRemoval = `if [ "$1" = remove ]; then refuse_removal; refuse_gate_removal ${gates.majors.join(' ')}; fi`;
+  write(
+    join(work, 'DEBIAN/prerm'),
+    maintainerScript(['refuse-removal.sh', 'refuse-gate-removal.sh'], onRemoval),
+    0o755,
+  );
   const file = join(out, `pgkeeper_${version}_${runtime.names.deb}.deb`);
   output('dpkg-deb', ['--root-owner-group', '-Zgzip', '-z1', '--build', work, file]);
   return file;

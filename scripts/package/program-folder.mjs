@@ -33,8 +33,8 @@ function thirdPartyLicences(runtime, libraries) {
 }
 
 export function writeProgramFolder(folder, runtime) {
-  // Skip dotfiles, and scripts that an earlier `make` left in extension/.
-  const isShipped = (name) => !/^(\.|pg_keeper--)/.test(name);
+  // Skip dotfiles, and what an earlier `make` left in extension/.
+  const isShipped = (name) => !/^(\.|pg_keeper--)|\.(o|so|bc)$/.test(name);
   for (const name of ['package.json', ...manifest.files])
     copy(join(root, name), join(folder, name), isShipped);
   // Only the launcher is executable. The first line of the entry point would select the host's Node.js.

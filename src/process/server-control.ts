@@ -2,6 +2,7 @@
  * Controls one PostgreSQL server through its processes and files: inspect, kill, start, stop, fence, rewind
  * and copy. A fenced server can start only as a standby that follows nobody. No decisions are made here.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -20,6 +21,7 @@ import { hasOtherWal } from './copy/other-wal.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
+import { dropMissingGate } from './gate-library.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
 import { endAllProcesses, endWalReceiver, serverProcesses } from './processes.js';
@@ -27,7 +29,9 @@ import { type CommandResult, describeFailure, runProgram, runShell } from './run
 import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
 import {
+  configuredSettings,
   keepToThisData,
+  lastBinDirectory,
   serverEnvironment,
   voidRecoveryTarget,
   withoutRecoveryTarget,
@@ -201,6 +205,10 @@ class LocalServerControl implements ServerControl {
       voidRecoveryTarget(this.#data);
       const raised = raiseLimits(this.#data);
       if (raised !== null) this.#options.onNote?.(raised);
+      const programs = this.#options.binDirectory() ?? lastBinDirectory(this.#data);
+      const setting = configuredSettings(this.#data);
+      const dropped = programs === undefined ? null : dropMissingGate(this.#data, programs, setting);
+      if (dropped !== null) this.#options.onNote?.(dropped);
       await protectPendingWal(this.#data, this.#walLimitBytes);
     } else allowMasterAgain(this.#data);
     forgetHandover(this.#data);

@@ -78,3 +78,8 @@ export function configuredSettings(dataDirectory: string): (name: string) => str
   );
   return (name) => options.get(name) ?? lastValue(entries, name);
 }
+
+/** The folder of the program with which the server was last started. */
+export function lastBinDirectory(dataDirectory: string): string | undefined {
+  return /^(\/.*?)\/postgres(?: "|$)/m.exec(textOf(join(dataDirectory, 'postmaster.opts')))?.[1];
+}

@@ -45,6 +45,9 @@ export function describeSource(source: Source): string {
   }
 }
 
+/** The switch of the commit gate. The server reads it, and the worker does not. */
+export const gateSetting = 'pg_keeper.gate';
+
 /** Internal parameters that pgkeeper sets under the same prefix. They are not settings. */
 const ownMarks: ReadonlySet<string> = new Set(['fenced', 'diverged', 'asked_conninfo', 'asked_query']);
 
@@ -60,7 +63,10 @@ export function entriesOfFile(lines: readonly FileEntry[], kind: 'file' | 'serve
     const definition = definitionOf(prefixed ? name.slice('pg_keeper.'.length) : name);
     if (prefixed && definition !== undefined)
       entries.push({ name: definition.name, text: value, source: { kind, path, line } });
-    else if (prefixed && !ownMarks.has(name.slice('pg_keeper.'.length)))
+    else if (name === gateSetting) {
+      if (kind === 'file')
+        unknown.push(`${path} line ${line}: only the server reads ${name}; put it into postgresql.conf`);
+    } else if (prefixed && !ownMarks.has(name.slice('pg_keeper.'.length)))
       unknown.push(
         `${path} line ${line}: there is no setting ${name}${suggestion(name.slice('pg_keeper.'.length), inFile)}`,
       );

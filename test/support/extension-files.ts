@@ -28,7 +28,7 @@ export function installExtension(installation: PostgresInstallation, folder: str
     return { kind: 'impossible', why: 'make is not installed' };
   // Build in a copy, because make writes the combined script next to its sources.
   const source = join(folder, 'extension-source');
-  const isBuilt = (path: string) => /extension\/pg_keeper--[^-]+\.sql$/.test(path);
+  const isBuilt = (path: string) => /extension\/pg_keeper--[^-]+\.sql$|\.s?o$/.test(path);
   cpSync(join(packageFolder, 'extension'), source, {
     recursive: true,
     dereference: true,
@@ -71,8 +71,8 @@ function copyPrograms(within: string, ask: (what: string) => string): string {
     copyFileSync(join(bin, program), join(binDirectory, program));
   linkEntries(share, join(within, share), ['extension']);
   linkEntries(join(share, 'extension'), join(within, share, 'extension'), []);
-  mkdirSync(dirname(join(within, library)), { recursive: true });
-  symlinkSync(library, join(within, library));
+  // Not one link to the folder: make would install pg_keeper.so into the tested PostgreSQL.
+  linkEntries(library, join(within, library), []);
   return binDirectory;
 }
 

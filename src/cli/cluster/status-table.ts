@@ -144,11 +144,13 @@ function fittedTable<Row>(
 
 export function terminalLines(status: ClusterStatus, width: number): readonly string[] {
   const wrap = (text: string): string => wrapped(text, '  ', width);
+  const gate = status.nodes.find(({ name }) => name === status.master)?.gate ?? null;
   const isAskedListed = [...status.nodes, ...status.replicas].some(({ name }) => name === status.asked);
   return [
     ...(status.cluster_name === null ? [] : [wrap(`cluster ${status.cluster_name}`)]),
     wrap(headline(status, 'no master')),
     wrap(`next master: ${status.would_promote ?? 'none (pgkeeper explain shows why)'}`),
+    ...(gate === null ? [] : [wrap(`commit gate: ${gate}`)]),
     '',
     ...fittedTable((most) => terminalColumns(status.asked, most), status.nodes, width),
     ...replicaTable(status, width),

@@ -1,4 +1,5 @@
 /** The warnings that `pgkeeper status` prints below its table. */
+
 import { isForeign } from '../../core/history/foreign-server.js';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
@@ -7,6 +8,7 @@ import type { NodeStatus } from './cluster-status.js';
 import { diskFindings } from './disk-findings.js';
 import { degradeWaitOf, strictWaitOf, strictWithoutSync } from './durability.js';
 import type { Forecast } from './forecast.js';
+import { gateTroubles } from './gate-findings.js';
 import { neverPromoted } from './never-promoted.js';
 import { obstacleText } from './obstacles.js';
 import { twoNodesText } from './quorum.js';
@@ -32,7 +34,8 @@ export function warningsOf(
     if (!node.reachable) warnings.push(`${node.name} cannot be reached from here: ${node.error}`);
     else if (!node.worker && node.role !== 'witness') warnings.push(`${node.name} has no running worker`);
   }
-  for (const { text, mend } of diskFindings(cluster)) warnings.push(`${text}; ${mend}`);
+  for (const { text, mend } of [...diskFindings(cluster), ...gateTroubles(cluster)])
+    warnings.push(`${text}; ${mend}`);
   for (const obstacle of obstacles)
     if (obstacle.blocks) warnings.push(`failover is blocked: ${obstacleText(obstacle)}`);
     else if (obstacle.cause === 'replay-paused') warnings.push(obstacleText(obstacle));

@@ -93,6 +93,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     heard_of_master: isWitness || poll === null ? null : lastContact(cluster.registry, poll),
     worker: !isWitness && state !== null,
     disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
+    gate: isWitness ? null : (observation?.gate?.state ?? null),
     pending_restart: isWitness || poll === null ? null : (poll.pendingRestart ?? []),
     error: node.poll.kind === 'silent' ? failureText(node.poll.failure) : null,
   };

@@ -31,6 +31,8 @@ export const reasons = {
   'server-start-failed': 'could not start the local PostgreSQL server: {detail}; retrying in {retryMs} ms',
   'limits-raised':
     'raised {changes} in postgresql.auto.conf: a standby cannot start with lower values than its master',
+  'gate-missing':
+    'took pg_keeper out of shared_preload_libraries in postgresql.auto.conf: pg_keeper.so is not installed, and the server would not start',
   'server-refuses': "the local PostgreSQL server is running but refuses this worker's connections: {detail}",
   'server-back': 'the local PostgreSQL server answers again',
   'master-suspected':
@@ -239,6 +241,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'lease-lapsed-paused',
   'server-left-alone',
   'limits-raised',
+  'gate-missing',
   'master-behind-seen',
   'master-behind',
   'cannot-connect',

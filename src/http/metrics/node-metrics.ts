@@ -60,6 +60,15 @@ function addServer(scrape: Scrape, server: ServerView): void {
     'Whether the local server is writable and under the commit hold.',
     !inRecovery && server.names === holdNames,
   );
+  if (server.gate !== undefined) {
+    const { state } = server.gate;
+    scrape.gauge('gate_info', 'The state of the commit gate of the local server.', [[{ state }, 1]]);
+    scrape.gauge(
+      'gate_refuses_commits',
+      'Whether the local server is writable and its commit gate is closed.',
+      !inRecovery && state === 'closed',
+    );
+  }
   scrape.gauge(
     'standby_flush_lag_bytes',
     'WAL of this server that a connected standby has not flushed.',

@@ -1,7 +1,9 @@
 /** Which settings can be the same on every node, and which values a cluster cannot run with. Pure. */
+
 import { parseBoolean } from '../../text/setting-values.js';
 import { inFile, suggestion } from '../misspellings.js';
 import { definitionOf } from '../settings.js';
+import { gateSetting } from '../sources.js';
 
 export const keeperPrefix = 'pg_keeper.';
 export const standbyNames = 'synchronous_standby_names';
@@ -48,6 +50,9 @@ export function nameProblem(name: string): string | null {
   if (managed.has(name)) return `${name} is managed by pgkeeper on each node, and cannot be set`;
   if (name.startsWith('recovery_target')) return `${name} would keep a standby from following its master`;
   if (perSession.has(name)) return `${name} belongs to one session; use SET there`;
+  if (name === gateSetting) return null;
+  if (/^pg_keeper\.gate_(order|state|run|clock)$/.test(name))
+    return `${name} belongs to the commit gate, and cannot be set; its switch is ${gateSetting}`;
   const [, own] = /^pg_?keeper\.(.*)$/.exec(name) ?? [];
   if (own === undefined) return null;
   if (definitionOf(own) === undefined) return `there is no setting ${name}${suggestion(own, inFile)}`;
@@ -59,6 +64,7 @@ export function valueProblem(name: string, value: string): string | null {
   if (/(?!\t)\p{Cc}/u.test(value)) return `the value of ${name} must be one line without control characters`;
   if (name === 'wal_level' && value.trim().toLowerCase() === 'minimal')
     return 'wal_level = minimal allows no replication; use replica or logical';
+  if (name === gateSetting && typeof parseBoolean(value) !== 'boolean') return `${name} must be on or off`;
   if (mustBeOn.has(name) && parseBoolean(value) === false) return `${name} must stay on: the workers need it`;
   if (name.endsWith('_preload_libraries') && !libraryList.test(value))
     return `${name} must be a list of libraries, separated by commas`;
@@ -83,5 +89,8 @@ export function changeProblems(changes: Readonly<Record<string, string | null>>)
 
 /** True if nodes are expected to have different values. */
 export function differsByNature(name: string): boolean {
-  return name === standbyNames || oftenPerNode.test(name) || nameProblem(name) !== null;
+  // check has a finding of its own for a gate that is off.
+  return (
+    name === standbyNames || name === gateSetting || oftenPerNode.test(name) || nameProblem(name) !== null
+  );
 }

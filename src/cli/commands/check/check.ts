@@ -1,4 +1,5 @@
 /** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
+
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { classifyFailure } from '../../../postgres/failure.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
@@ -6,6 +7,7 @@ import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.j
 import { diskFindings } from '../../cluster/disk-findings.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { leftSlotFindings, tryLogicalPoll } from '../../cluster/frozen-slots.js';
+import { gateFindings } from '../../cluster/gate-findings.js';
 import { logicalFindings, pollLogical } from '../../cluster/logical-findings.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import { connect, type Session } from '../../connection/session.js';
@@ -21,6 +23,7 @@ import { conninfoReaders, factsOf, openFor, type Reach, reachFrom, type ServerFa
 import { fileFindings } from './files.js';
 import { followingFindings } from './following.js';
 import { forecastFindings } from './forecast.js';
+import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { postmasterHere } from './own-host.js';
 import { poolFindings } from './pools.js';
@@ -81,11 +84,14 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(isRemoved ? leftSlotFindings(ownName, await tryLogicalPoll(session.client), masterSlots) : []),
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
-    ...(cluster === null ? [] : diskFindings(cluster)),
+    ...(cluster === null ? [] : [...diskFindings(cluster), ...gateFindings(cluster)]),
     ...(cluster === null ? [] : logicalFindings(await pollLogical(cluster))),
     ...(postmaster === null || settings.dataDirectory === null
       ? []
-      : await fileFindings(ownName, settings.dataDirectory)),
+      : [
+          ...(await fileFindings(ownName, settings.dataDirectory)),
+          ...gateLibraryFindings(ownName, settings.dataDirectory),
+        ]),
     ...(await poolFindings(settings, ownName)),
     ...(cluster === null
       ? []

@@ -62,6 +62,8 @@ export const missingRightsSql = `select v.missing from (
     from pg_proc p join pg_namespace n on n.oid = p.pronamespace where n.nspname = 'pgkeeper'
   union all select 'EXECUTE on ' || f.name, has_function_privilege('pg_catalog.' || f.name, 'execute') from unnest(${serverFunctions}) as f(name)
   union all select w.kind || ' on parameter ' || w.name, has_parameter_privilege(w.name, w.kind) from ${parameterRights} as w(name, kind)
+  union all select 'SET on parameter pg_keeper.gate_order', has_parameter_privilege('pg_keeper.gate_order', 'SET')
+    where current_setting('pg_keeper.gate_state', true) <> ''
   union all select 'EXECUTE on pg_log_standby_snapshot()', has_function_privilege(p.oid, 'execute') from pg_proc p
     where p.proname = 'pg_log_standby_snapshot' and p.pronamespace = 'pg_catalog'::regnamespace
   union all select 'ALTER SYSTEM on parameter ' || s.name, has_parameter_privilege(s.name, 'ALTER SYSTEM') from pg_settings s

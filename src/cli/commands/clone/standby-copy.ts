@@ -1,4 +1,5 @@
 /** Copies a server and configures the copy as a standby, for `clone` and `join`. */
+
 import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { withClient } from '../../../postgres/connect.js';
@@ -6,9 +7,11 @@ import { shortRetryInterval } from '../../../postgres/observation.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { type CopyOutcome, copyFrom } from '../../../process/copy/base-copy.js';
+import { dropMissingGate, settingsInFiles } from '../../../process/gate-library.js';
 import { serverEnvironment, withoutRecoveryTarget } from '../../../process/start-configuration.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
+import { gateMissingNote } from '../setup/gate-setting.js';
 import type { CopyDisplay } from './copy-display.js';
 import type { Plan } from './preparation.js';
 import {
@@ -64,6 +67,8 @@ export async function copyStandby(
       finish: (folder) => {
         makeStandby(folder, source, target, plan);
         plan.configure?.(folder);
+        const setting = settingsInFiles(folder, target.configFile ?? join(folder, 'postgresql.conf'));
+        if (dropMissingGate(folder, plan.binDirectory, setting) !== null) say(`note: ${gateMissingNote}`);
       },
     });
   } catch (error) {

@@ -1,10 +1,13 @@
 /** `pgkeeper init`: checks everything and decides everything, before the first change. */
+
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { formatConninfo, keywordOf } from '../../../core/formats/conninfo.js';
 import { type DataDirectory, dataPlaceOf } from '../../../process/data-directory.js';
 import { findPostgres } from '../../../process/find-postgres.js';
+import { namesGate, preloadSetting } from '../../../process/gate-library.js';
 import { knownNodes } from '../../../process/known-nodes.js';
+import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { messageOf } from '../../../text/error-text.js';
 import { refused } from '../clone/target.js';
 import {
@@ -20,8 +23,9 @@ import {
   replicationAddresses,
   StandIn,
 } from './address.js';
+import { gateAtRestartNote, planGate } from './gate-setting.js';
 import { lackingSettings, type MasterFacts, readMasterFacts } from './init-facts.js';
-import { directoryAt, isRunning, isStandby, type LocalServer, lastBinDirectory } from './local-server.js';
+import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
 import { finishNewServer, isVacant } from './new-server.js';
 import {
   type NodeRequest,
@@ -108,6 +112,9 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...(directory?.contents.entries ?? []).map(({ name }) => name),
     ...Object.keys(request.settings),
   ];
+  const gate = planGate({ dataDirectory, binDirectory }, directory?.contents.entries ?? [], request.settings);
+  const isGatePending = gate.loads && facts !== null && !namesGate(facts.settings[preloadSetting]?.setting);
+  const restarts = part.restartFor.length > 0 || options.restart === true;
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
@@ -117,6 +124,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
     ...(options.async === true ? { 'pg_keeper.auto_sync': 'off' } : {}),
     ...request.settings,
+    ...gate.settings,
     'pg_keeper.node_name': options.name,
     'pg_keeper.conninfo': workerConninfo(workerRole, options.dbname, passfile),
   };
@@ -137,6 +145,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const server = { dataDirectory, binDirectory, services, timeoutMs: request.timeoutMs };
   return {
     ...part,
+    restartFor: [...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])])],
+    notes: [...part.notes, ...gate.notes, ...(isGatePending && !restarts ? [gateAtRestartNote] : [])],
     settings,
     server,
     login,

@@ -1,6 +1,7 @@
 /** `pgkeeper join`: checks everything and decides everything, before the first change. */
+
 import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { isLoopback } from '../../../core/formats/conninfo-rules.js';
@@ -9,7 +10,10 @@ import { targetOf } from '../../../postgres/connect.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../../process/data-directory.js';
+import { preloadSetting } from '../../../process/gate-library.js';
 import { workerRuns } from '../../../process/single-worker.js';
+import { lastBinDirectory } from '../../../process/start-configuration.js';
+import { setFileName } from '../../../settings/cluster/set-file.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 import { connect } from '../../connection/session.js';
 import { Refusals } from '../../terminal/refusals.js';
@@ -32,10 +36,11 @@ import {
   replicationAddresses,
   StandIn,
 } from './address.js';
+import { type GatePlan, gateAtRestartNote, planGate } from './gate-setting.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './join-replica.js';
 import { differingFrom, lastValues, neededByWorkers, raisedLimits, sharedSettings } from './join-settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
-import { directoryAt, isRunning, isStandby, type LocalServer, lastBinDirectory } from './local-server.js';
+import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
 import { nodeRequestOf, type SettingValues, wrongUsage } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
 import { storedPassword } from './password.js';
@@ -169,6 +174,9 @@ async function decide(
     withTls({ ...taken, ...own }, { source, origin, target, copies, owner }),
   );
   const ready = found.complete({ binDirectory, settings }, 'this join');
+  const gate = gateOf({ source, origin, target, copies, owner }, ready.binDirectory, ready.settings);
+  const needsRestart = !copies && runs && !isListening;
+  const isGatePending = gate.loads && preloadSetting in gate.settings && !copies && runs && !needsRestart;
   await refuseBadSettings(ready.settings, owner, ready.binDirectory);
   const configFile = copies
     ? (target.configFile ?? join(dataDirectory, 'postgresql.conf'))
@@ -177,11 +185,16 @@ async function decide(
   const services = options.service ? await planServices(files, owner, options.name) : null;
   return {
     ...{ source, origin, target, owner, copies, passfile, conninfo, replica },
-    notes: [...notes, ...(replica?.notes ?? [])],
+    notes: [
+      ...notes,
+      ...(replica?.notes ?? []),
+      ...gate.notes,
+      ...(isGatePending ? [gateAtRestartNote] : []),
+    ],
     server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },
-    settings: ready.settings,
+    settings: { ...ready.settings, ...gate.settings },
     isRegistered: registered !== undefined,
-    needsRestart: !copies && runs && !isListening,
+    needsRestart,
     replacesUnused,
   };
 }
@@ -346,6 +359,16 @@ type Situation = Pick<PreparedJoin, 'source' | 'origin' | 'target' | 'copies' | 
 /** The copy brings the master's postgresql.conf, and this host has no other one. */
 const bringsConfiguration = ({ copies, origin, target }: Situation): boolean =>
   copies && target.configFile === null && origin.configInside !== false;
+
+function gateOf(situation: Situation, binDirectory: string, settings: SettingValues): GatePlan {
+  const { source, target, copies } = situation;
+  const master = source.settings.map(({ name, value, file }) => ({ name, value, path: file }));
+  const own = copies && target.configFile === null ? [] : target.entries;
+  // Every node gets the values of `pgkeeper set`.
+  const ofCluster = master.filter(({ path }) => basename(path) === setFileName);
+  const lines = bringsConfiguration(situation) ? master : [...own, ...ofCluster];
+  return planGate({ dataDirectory: target.dataDirectory, binDirectory }, lines, settings);
+}
 
 function takenSettings(
   situation: Situation & { readonly port: number; readonly name: string },

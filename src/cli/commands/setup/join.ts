@@ -1,4 +1,5 @@
 /** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
@@ -8,6 +9,7 @@ import { targetOf } from '../../../postgres/connect.js';
 import { KeptSession } from '../../../postgres/kept-session.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
+import { dropMissingGate, settingsInFiles } from '../../../process/gate-library.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
@@ -171,6 +173,7 @@ function configure(
   if (isNew) editFile(hbaFile, (text) => withRulesOf(source.rules, source.role, text));
   writeSettings(configFile, folder, { ...settingsInBlock(configFile), ...settings });
   writeSetFile(configFile, clusterSettings(source.settings));
+  dropMissingGate(folder, ready.server.binDirectory, settingsInFiles(folder, configFile));
   if (!isNew) return;
   // A standby that cascaded has a slot only on its former upstream server.
   const slot = lastValue(ready.target.entries, 'primary_slot_name') ?? '';

@@ -39,11 +39,6 @@ export const isRunning = (dataDirectory: string): boolean =>
 export const isStandby = (dataDirectory: string): boolean =>
   existsSync(join(dataDirectory, 'standby.signal'));
 
-/** The folder of the program with which the server was last started. */
-export function lastBinDirectory(dataDirectory: string): string | undefined {
-  return /^(\/.*?)\/postgres(?: "|$)/m.exec(textOf(join(dataDirectory, 'postmaster.opts')))?.[1];
-}
-
 function controlOf({ dataDirectory, binDirectory }: LocalServer): ServerControl {
   const { entries } = directoryAt(dataDirectory).contents;
   return createServerControl({

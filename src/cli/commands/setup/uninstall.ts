@@ -2,12 +2,15 @@
  * `pgkeeper uninstall`: takes pgkeeper off one host and leaves working replication. The node leaves the
  * cluster before its worker stops. In the other order, the guard would kill a master.
  */
+
 import { rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { keywordOf } from '../../../core/formats/conninfo.js';
+import { disarmGate } from '../../../postgres/gate-link.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import { dataPlaceOf } from '../../../process/data-directory.js';
+import { namesGate, preloadSetting } from '../../../process/gate-library.js';
 import { workerPid, workerRuns } from '../../../process/single-worker.js';
 import { keepAsPlainSettings } from '../../../settings/cluster/plain-settings.js';
 import { leavingWarnings, tryLogicalPoll, uninstallWarnings } from '../../cluster/frozen-slots.js';
@@ -18,6 +21,7 @@ import { printJson, say } from '../../terminal/output.js';
 import { guardAnswers } from '../check/guard.js';
 import { refused } from '../clone/target.js';
 import { timeoutOf } from '../nodes.js';
+import { removeGateFromFiles } from './gate-setting.js';
 import { leavingSteps, type Membership, readMembership, resetReplication, waitUntil } from './leaving.js';
 import { directoryAt, hbaFileOf, isRunning, reloadServer } from './local-server.js';
 import { editFile, withoutBlock } from './marked-block.js';
@@ -37,7 +41,9 @@ export interface UninstallOptions {
   readonly json?: boolean;
 }
 
-const workerFiles = ['guard', 'probe', 'stderr', 'boot', 'nodes', 'handover'].map((one) => `pgkeeper.${one}`);
+const workerFiles = ['guard', 'probe', 'stderr', 'boot', 'nodes', 'handover', 'gate'].map(
+  (one) => `pgkeeper.${one}`,
+);
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
@@ -121,8 +127,12 @@ function localSteps(
     if (pid !== null) process.kill(pid, 'SIGTERM');
     await waitUntil('the worker has stopped', timeoutMs, async () => !(await workerRuns(path)));
     await waitUntil('its guard has ended', timeoutMs, async () => (await guardAnswers(path)) !== true);
+    // No worker will open the gate again.
+    await disarmGate(session.client);
   };
   const units = services.files.length > 0 ? `, and remove ${services.files.join(', ')}` : '';
+  const hasGate = namesGate(lastValue(directory.contents.entries, preloadSetting));
+  const gate = hasGate ? `, pg_keeper in ${preloadSetting}` : '';
   return [
     { text: `stop the worker${units}`, run: stopWorker },
     {
@@ -130,7 +140,7 @@ function localSteps(
       run: () => resetReplication(session, membership, timeoutMs),
     },
     {
-      text: `remove the pg_keeper.* settings, and the worker's files in ${path}`,
+      text: `remove the pg_keeper.* settings${gate}, and the worker's files in ${path}`,
       run: () => removeTraces(directory),
     },
   ];
@@ -140,6 +150,7 @@ function localSteps(
 async function removeTraces(given: DataDirectory): Promise<void> {
   await keepAsPlainSettings(given);
   const directory = directoryAt(dirname(given.configFile));
+  removeGateFromFiles(directory.contents.entries);
   const isOurs = (line: string): boolean => /^\s*pg_keeper\./i.test(line);
   const files = directory.contents.entries.filter(({ name }) => isOurs(name)).map(({ path }) => path);
   for (const file of new Set([directory.configFile, ...files]))

@@ -1,0 +1,19 @@
+/** Finds a local server that would not start again, because the commit gate's library is missing. */
+import { lacksNamedGate } from '../../../process/gate-library.js';
+import { configuredSettings, lastBinDirectory } from '../../../process/start-configuration.js';
+import { about, type Finding } from '../../cluster/finding.js';
+
+export function gateLibraryFindings(node: string, dataDirectory: string): readonly Finding[] {
+  const binDirectory = lastBinDirectory(dataDirectory);
+  if (binDirectory === undefined || !lacksNamedGate(binDirectory, configuredSettings(dataDirectory)))
+    return [];
+  return [
+    about(
+      'problem',
+      node,
+      'commit gate',
+      'shared_preload_libraries names pg_keeper, but pg_keeper.so is not installed: the server would not start again',
+      'install the module (docs/packages.md), or take pg_keeper out of that list',
+    ),
+  ];
+}
