@@ -58,6 +58,7 @@ const rareFiles = [
   'durability',
   'from-patroni',
   'gate-cluster',
+  'gate-adoption',
   'gate-setup',
   'lags-and-history',
   'logical-leftovers',

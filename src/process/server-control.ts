@@ -205,7 +205,7 @@ class LocalServerControl implements ServerControl {
       voidRecoveryTarget(this.#data);
       const raised = raiseLimits(this.#data);
       if (raised !== null) this.#options.onNote?.(raised);
-      const programs = this.#options.binDirectory() ?? lastBinDirectory(this.#data);
+      const programs = this.#options.binDirectory() || lastBinDirectory(this.#data);
       const setting = configuredSettings(this.#data);
       const dropped = programs === undefined ? null : dropMissingGate(this.#data, programs, setting);
       if (dropped !== null) this.#options.onNote?.(dropped);

@@ -172,7 +172,8 @@ if (installation.major >= 15) {
     assert.ok(rights.length > 80, 'the rights were looked at');
     for (const { revoke, grant } of rights) {
       await servers.master.query(revoke);
-      assert.equal((await missing()).length, 1, revoke);
+      // These servers do not load the commit gate, so they do not need its right.
+      assert.equal((await missing()).length, revoke.includes('gate_order') ? 0 : 1, revoke);
       await servers.master.query(grant);
     }
   });

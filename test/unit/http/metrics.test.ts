@@ -35,7 +35,13 @@ const fullView: NodeView = {
   ...masterView,
   lagBytes: 0,
   peers: [{ name: 'n2', lastContactMs: 1500 }],
-  server: poll({ inRecovery: false, received: 5000n as Lsn, registry: null, replication: [sender] }),
+  server: poll({
+    inRecovery: false,
+    received: 5000n as Lsn,
+    registry: null,
+    replication: [sender],
+    gate: { state: 'open', run: '1' },
+  }),
 };
 const crashFailover = [
   decision('master-crashed', 10_000, { silentMs: 4000 }),

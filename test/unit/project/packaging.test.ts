@@ -1,6 +1,6 @@
 /** The quick checks of packaging. The tests in test/packages install the packages, and run with --all. */
 import assert from 'node:assert/strict';
-import { existsSync, symlinkSync } from 'node:fs';
+import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { programVersion } from '../../../src/cli/terminal/version.js';
@@ -13,6 +13,8 @@ test('the step that npm runs for an install from git builds a program, and npm p
   copySources(clone);
   for (const place of [folder, clone])
     symlinkSync(join(packageFolder, 'node_modules'), join(place, 'node_modules'));
+  const built = ['extension/pg_keeper.so', 'extension/src/gate.o', 'extension/pg_keeper--9.9.9.sql'];
+  for (const name of built) writeFileSync(join(clone, name), '');
   // For a git dependency npm runs `prepare`, and not `prepack`.
   succeed('npm', ['run', 'prepare'], { cwd: clone });
   succeed('npm', ['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: clone });
@@ -20,6 +22,8 @@ test('the step that npm runs for an install from git builds a program, and npm p
   assert.equal(succeed(join(folder, 'package/dist/pgkeeper.js'), ['--version']), programVersion());
   for (const name of ['deploy/pgkeeper.service', 'extension/sql/parts.list', 'migrations', 'dist/pgkeeper.1'])
     assert.ok(existsSync(join(folder, 'package', name)), name);
+  assert.ok(existsSync(join(folder, 'package/extension/src/gate.c')));
+  for (const name of built) assert.ok(!existsSync(join(folder, 'package', name)), name);
 });
 
 test('npm run package rejects an unknown format, and a runtime that is not Node.js', () => {
