@@ -13,6 +13,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "replication/logicalworker.h"
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
@@ -67,10 +68,12 @@ GateBeforeCommit(void)
 {
 	if (!GateIsArmed() || is_exempt())
 		return false;
-	if (!GateWait())
+	while (!GateWait())
 	{
 		CHECK_FOR_INTERRUPTS();
-		GateReportClosed();
+		/* An error could disable a subscription for good. */
+		if (!IsLogicalWorker())
+			GateReportClosed();
 	}
 	return true;
 }
@@ -136,6 +139,9 @@ void
 GateAfterCommit(XLogRecPtr lsn, bool is_commit)
 {
 	wait_for_standbys(lsn, is_commit);
+	/* A termination just after a cancel request has cut that wait short. */
+	if (ProcDiePending)
+		whereToSendOutput = DestNone;
 	if (!GateWait())
 		end_without_answer();
 }

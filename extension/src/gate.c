@@ -18,6 +18,7 @@
 #include "pgstat.h"
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
+#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
@@ -31,7 +32,7 @@
 
 #define GATE_FOREVER PG_UINT64_MAX
 
-/* While interrupts are held, a wait looks for a termination this often. */
+/* A wait compares the clock with its deadline this often. */
 #define GATE_WAIT_SLICE_MS 100
 
 typedef struct GateState
@@ -165,6 +166,25 @@ gate_is_open(void)
 }
 
 /*
+ * ConditionVariableTimedSleep() would exit if the postmaster died, and that is
+ * a PANIC after the commit record.
+ */
+static void
+gate_sleep(void)
+{
+	int			events = WaitLatch(MyLatch,
+								   WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
+								   GATE_WAIT_SLICE_MS, PG_WAIT_EXTENSION);
+
+	ResetLatch(MyLatch);
+	if (events & WL_POSTMASTER_DEATH)
+	{
+		ProcDiePending = true;
+		InterruptPending = true;
+	}
+}
+
+/*
  * Returns true as soon as the gate is open, and false if it stays closed for
  * too long.  The wait can be cancelled unless the caller holds interrupts.
  */
@@ -178,11 +198,15 @@ GateWait(void)
 		return true;
 
 	deadline = gate_now() + pg_atomic_read_u32(&gate->wait_ms);
-	ConditionVariablePrepareToSleep(&gate->changed);
-	while (!(is_open = gate_is_open()) && !ProcDiePending && gate_now() < deadline)
-		ConditionVariableTimedSleep(&gate->changed, GATE_WAIT_SLICE_MS,
-									PG_WAIT_EXTENSION);
-	ConditionVariableCancelSleep();
+	do
+	{
+		CHECK_FOR_INTERRUPTS();
+		ConditionVariablePrepareToSleep(&gate->changed);
+		if (!gate_is_open())
+			gate_sleep();
+		ConditionVariableCancelSleep();
+		is_open = gate_is_open();
+	} while (!is_open && !ProcDiePending && gate_now() < deadline);
 	return is_open;
 }
 
@@ -199,7 +223,7 @@ GateReportClosed(void)
 			 errdetail("No pgkeeper worker has confirmed that this server is the master. Another node may be.") :
 			 errdetail("The lease of this server ended %.1f s ago. Another node may be the master.",
 					   now > until ? (now - until) / 1000.0 : 0.0),
-			 errhint("Run \"pgkeeper status\", and start the worker on this host. "
+			 errhint("Run \"pgkeeper status\", and start the worker (release 0.3.0 or newer) on this host. "
 					 "If you are sure that no other server is the master, run "
 					 "ALTER SYSTEM SET pg_keeper.gate = off and then SELECT pg_reload_conf().")));
 }

@@ -81,7 +81,8 @@ gives_order(Node *stmt)
 {
 	VariableSetStmt *set = (VariableSetStmt *) stmt;
 
-	return IsA(stmt, VariableSetStmt) && set->kind == VAR_SET_VALUE &&
+	return IsA(stmt, VariableSetStmt) &&
+		(set->kind == VAR_SET_VALUE || set->kind == VAR_SET_CURRENT) &&
 		pg_strcasecmp(set->name, GATE_ORDER_NAME) == 0;
 }
 

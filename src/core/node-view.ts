@@ -58,6 +58,8 @@ export interface NodeView {
  * abandoned earlier.
  */
 const briefHoldMs = 5000;
+/** A poll just after an election may have overtaken the order that opens the commit gate. */
+const gateOpensMs = 500;
 
 /** `now` may be later than the last step: a worker that wakes from a stall has not taken one yet. */
 export function nodeView(k: Keeper, now: number): NodeView {
@@ -109,6 +111,7 @@ function isWorking(k: Keeper, node: string): boolean {
 
 function acknowledges(k: Keeper, master: Master, local: Observation, now: number): boolean {
   if (local.inRecovery || master.holdProven || master.lapsedAt !== null) return false;
+  if (local.gate?.state === 'closed' && ownLink(k).obsAt > master.since + gateOpensMs) return false;
   if (local.names !== holdNames || now - master.changeHeldAt < briefHoldMs) return true;
   // A master that waits for a standby in strict mode keeps its clients, and serves their reads.
   if (master.saidStrict === 'commits-wait') return true;

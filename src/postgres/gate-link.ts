@@ -6,7 +6,8 @@ import type pg from 'pg';
 import type { GateOrder } from '../core/gate-time.js';
 import type { Gate } from '../ports.js';
 import { maskedMessageOf } from '../text/error-text.js';
-import { queryWithDeadline } from './connect.js';
+import { queryWithDeadline, withClient } from './connect.js';
+import { classifyFailure } from './failure.js';
 import { KeptSession } from './kept-session.js';
 import { noRight } from './session-context.js';
 
@@ -17,6 +18,7 @@ export interface GateLinkOptions {
   readonly warn: (message: string) => void;
 }
 
+const applicationName = 'pgkeeper gate';
 const deadlineMs = 3000;
 const firstRetryMs = 20;
 const longestRetryMs = 1000;
@@ -26,7 +28,7 @@ const clockSql = `select current_setting('pg_keeper.gate_clock', true) as clock`
 
 export class GateLink implements Gate {
   readonly #options: GateLinkOptions;
-  readonly #session = new KeptSession('pgkeeper gate');
+  readonly #session = new KeptSession(applicationName);
   #wanted: GateOrder | null = null;
   #delivered: GateOrder | null = null;
   #isSending = false;
@@ -65,8 +67,7 @@ export class GateLink implements Gate {
     this.#isSending = true;
     this.#delivered = null;
     const offsetMs = this.#wantedOffsetMs;
-    this.#session
-      .run(this.#options.ownConninfo, deadlineMs, (client) => this.#deliver(client, order, offsetMs))
+    this.#withSession((client) => this.#deliver(client, order, offsetMs))
       .then(
         () => {
           this.#failures = 0;
@@ -79,6 +80,21 @@ export class GateLink implements Gate {
         if (this.#ended) this.#session.end();
         this.#send();
       });
+  }
+
+  /** Commits that wait for the gate may have taken every connection. A replication connection is not one of those. */
+  async #withSession(work: (client: pg.Client) => Promise<void>): Promise<void> {
+    const { ownConninfo } = this.#options;
+    try {
+      await this.#session.run(ownConninfo, deadlineMs, work);
+    } catch (error) {
+      if (classifyFailure(error).kind !== 'too-many-connections') throw error;
+      await withClient(
+        ownConninfo,
+        { applicationName, connectTimeoutMs: deadlineMs, replication: 'database' },
+        work,
+      );
+    }
   }
 
   async #deliver(client: pg.Client, order: GateOrder, offsetMs: number | null): Promise<void> {
@@ -106,7 +122,9 @@ export class GateLink implements Gate {
     const isDenied = (error as { readonly code?: string }).code === noRight;
     const pauseMs = isDenied ? longestRetryMs : Math.min(longestRetryMs, firstRetryMs * 2 ** this.#failures);
     this.#failures += 1;
-    const advice = isDenied ? '; run deploy/grants.sql again on the master' : '';
+    const advice = isDenied
+      ? '; run deploy/grants.sql again on the master, with PGAPPNAME=pgkeeper if its gate is closed'
+      : '';
     const text = `cannot reach the commit gate: ${maskedMessageOf(error)}${advice}`;
     if (pauseMs === longestRetryMs && text !== this.#warned) {
       this.#warned = text;
@@ -125,7 +143,9 @@ function isSame(a: GateOrder, b: GateOrder | null): boolean {
 
 function orderSql(client: pg.Client, { run, waitMs, until }: GateOrder, offsetMs: number): string {
   const time = until === Number.POSITIVE_INFINITY ? 'forever' : Math.max(0, Math.floor(until + offsetMs));
-  return `set pg_keeper.gate_order = ${client.escapeLiteral(`${run} ${waitMs} ${time}`)}`;
+  const text = client.escapeLiteral(`${run} ${waitMs} ${time}`);
+  // pg_stat_statements would keep an entry for each SET with another value.
+  return `select set_config('pg_keeper.gate_order', ${text}, false); set pg_keeper.gate_order from current`;
 }
 
 /** For a server that leaves the cluster without its worker. Does nothing if the module is not loaded. */

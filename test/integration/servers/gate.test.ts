@@ -1,10 +1,10 @@
 /** The commit gate on real servers, without workers. The test gives the orders. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { disarmGate } from '../../../src/postgres/gate-link.js';
+import { disarmGate, GateLink } from '../../../src/postgres/gate-link.js';
 import { until } from '../../../src/testbed/until.js';
 import { gateFolder, gateSettings } from '../../support/gate-module.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
@@ -196,6 +196,43 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     await run(`commit prepared 'two'`);
   });
 
+  test('reports no success when a termination follows the cancel request at once', async () => {
+    await waitFor('absent');
+    for (let i = 0; i < 30; i++) {
+      const { pid, outcome } = await waiting(await session(), 'insert into t values (15)', 'SyncRep');
+      process.kill(pid, 'SIGINT');
+      for (const end = performance.now() + i / 100; performance.now() < end; );
+      process.kill(pid, 'SIGTERM');
+      assert.notEqual(await outcome, 'success');
+    }
+    await waitFor('');
+  });
+
+  test('is opened by the worker also when clients have taken every connection', async () => {
+    await order(0);
+    const [gateRun, watcher, crowd] = [await show('gate_run'), await session(), [] as pg.Client[]];
+    await assert.rejects(
+      async () => {
+        for (;;) crowd.push(await session());
+      },
+      { code: '53300' },
+    );
+    const tell = () => link.tell({ run: gateRun ?? '', waitMs: 300, until: end });
+    const end = performance.now() + 600_000;
+    const link = new GateLink({ ownConninfo: pair.master.conninfo(), recompute: tell, warn: console.error });
+    try {
+      tell();
+      await until(
+        'the gate is open',
+        async () =>
+          (await watcher.query('show pg_keeper.gate_state')).rows[0]['pg_keeper.gate_state'] === 'open',
+      );
+    } finally {
+      link.end();
+      await Promise.all(crowd.map((client) => client.end()));
+    }
+  });
+
   test('ends the connection without an answer if it closes during a commit', async () => {
     await run(`begin; insert into t values (20); prepare transaction 'one'`);
     await waitFor('absent');
@@ -209,6 +246,23 @@ describe('the commit gate', { concurrency: false, skip }, () => {
       [await has(20), await has(21), await has(22), await has(-22)],
       [true, true, true, false],
     );
+  });
+
+  test('lets a waiting backend exit without a PANIC if the postmaster dies', async () => {
+    await order('forever', 60_000);
+    await waitFor('absent');
+    const { outcome, pid } = await waiting(await session(), 'insert into t values (23)', 'SyncRep');
+    await order(0, 60_000);
+    await waitFor('');
+    const atGate = `select from pg_stat_activity where pid = ${pid} and wait_event = 'Extension'`;
+    await until('the commit waits for the gate', async () => (await run(atGate)).length > 0);
+    process.kill(
+      parseInt(readFileSync(join(pair.master.dataDirectory, 'postmaster.pid'), 'utf8'), 10),
+      'SIGKILL',
+    );
+    assert.match(await outcome, /Connection terminated/);
+    await until('the server starts again', () => pair.master.start().then(() => true), 30_000, 500);
+    assert.doesNotMatch(pair.master.log(), /PANIC/);
   });
 
   test('starts closed after a restart, even if a pause had opened it', async () => {

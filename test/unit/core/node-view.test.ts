@@ -35,6 +35,14 @@ test('a master is primary until its lease ends, also if it takes no further step
   assert.deepEqual([isPrimary(k), isPrimary(k, 9499), isPrimary(k, 9500)], [true, true, false]);
 });
 
+test('a master whose commit gate stays closed is not primary', () => {
+  const k = keeperOf('n1', { n1: { observation: { gate: { state: 'closed', run: '1' } } } });
+  Object.assign(masterOf(k), { since: k.own.obsAt });
+  assert.equal(isPrimary(k), true);
+  Object.assign(masterOf(k), { since: k.own.obsAt - 1000 });
+  assert.equal(isPrimary(k), false);
+});
+
 test('a master needs a majority of the votes, and a session on its server', () => {
   assert.equal(isPrimary(keeperOf('n1', { n2: { failure: gone } })), true);
   assert.equal(isPrimary(keeperOf('n1', { n2: { failure: gone }, n3: { failure: gone } })), false);
