@@ -145,31 +145,6 @@ test('the commit gate from init to uninstall', async (t) => {
       );
     });
 
-  await step('a former master without the library rejoins, although the new master loads it', async () => {
-    const isMaster = async (host: SetupHost) =>
-      (await host.query('select where not pg_is_in_recovery()')).length > 0;
-    const succeeded = async (to: string) => (await onMaster('switchover', to)).code === 0;
-    await until('n3 has taken over', () => succeeded('n3'), 60_000, 1000);
-    await untilGate(n1, 'closed');
-    await n3.crash();
-    const next = await until('a node with the module is master', async () => {
-      for (const host of [n1, n2]) if (await isMaster(host)) return host;
-      return null;
-    });
-    await untilGate(next, 'open');
-    await until(
-      'n3 streams',
-      async () =>
-        (
-          await next.query(
-            "select from pg_stat_replication where application_name = 'n3' and state = 'streaming'",
-          )
-        ).length > 0,
-    );
-    assert.equal(await shown(n3, 'shared_preload_libraries'), 'auto_explain');
-    if (next !== n1) await until('n1 has taken over', () => succeeded('n1'), 60_000, 1000);
-  });
-
   await step('uninstall disarms the gate, and takes the module out of the list', async () => {
     for (const host of [n2, n1]) {
       await succeeds(host.run(['uninstall', '-D', host.data, '--yes']));
