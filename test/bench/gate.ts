@@ -1,7 +1,7 @@
 /** Benchmark case `gate`: what the commit gate costs a commit and a failover. */
 import type { TestCluster } from '../../src/testbed/cluster.js';
 import { gateSettings } from '../support/gate-module.js';
-import { median, type Results } from './figure.js';
+import { type Figure, median, type Results } from './figure.js';
 import { createPgbenchTables, pgbenchClients, pgbenchRate } from './pgbench.js';
 import type { Site } from './site.js';
 import { inTurns } from './turns.js';
@@ -47,9 +47,15 @@ export async function measureGate(site: Site, folder: string, runs: number): Pro
         values: [percent(median(values), median(base))],
         digits: 1,
       },
+      ...stepsOf(withGate, 'with the gate'),
+      ...stepsOf(without, 'without it'),
       { name: `${name}: acknowledged rows lost, all runs`, unit: 'rows', values: [withGate.lostRows] },
     ],
   };
+}
+
+function stepsOf(keeper: WithPgkeeper, side: string): readonly Figure[] {
+  return keeper.crashSteps().map((figure) => ({ ...figure, name: `${figure.name}, ${side}` }));
 }
 
 /** Each cluster goes first in every other pair, because a run inherits the disk writes of the one before. */

@@ -26,7 +26,7 @@ const cases = {
   replicas: { runs: 3, what: 'a crash with 3 nodes and 8 replicas, against 3 nodes alone' },
   pgbench: { runs: 5, what: 'a crash under pgbench, against the same by hand' },
   slow: { runs: 3, what: 'a crash with round trips of 20 ms, against the same by hand; needs root' },
-  gate: { runs: 9, what: 'a crash and pgbench with the commit gate, against the same without it' },
+  gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
   http: { runs: 1, what: 'the latency of GET /primary' },
