@@ -10,6 +10,7 @@ import { resetAwaitedSlots } from '../../../postgres/logical-slots.js';
 import { migrateDown } from '../../../postgres/migrations.js';
 import { installedSchema } from '../../../postgres/schema-version.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
+import { messageOf } from '../../../text/error-text.js';
 import { answered, pollCluster } from '../../cluster/cluster-poll.js';
 import { type Session, withSession } from '../../connection/session.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
@@ -93,7 +94,15 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
   if (!isStandby) return masterSteps(leaving, schema === 'extension' || schema === 'migration');
   if (!isRegistered || master === undefined) return [];
   const toMaster = withKeywords(master.conninfo, { target_session_attrs: 'primary' });
-  await withSession(toMaster, async () => undefined);
+  await withSession(toMaster, async () => undefined).catch((error: unknown) => {
+    throw refused(
+      `${name} is registered, but its master ${master.name} cannot remove it: ${messageOf(error)}`,
+      [
+        'If a failover is under way, try again when it is over.',
+        'If the cluster has gone on without this node, stop its worker, run pgkeeper rejoin --from CONNINFO with the present master, and uninstall then.',
+      ],
+    );
+  });
   const remove = async ({ client }: Session): Promise<void> => {
     await call(client, 'select pgkeeper.del_node($1::text) as done', [name]);
     if ((await waitForVote(client, name, false, leaving.timeoutMs)) === 'timeout')
