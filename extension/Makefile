@@ -26,10 +26,13 @@ GATE_CC    := $(if $(shell command -v $(BUILT_WITH)),$(BUILT_WITH),cc)
 else
 GATE_CC    := $(firstword $(CC))
 endif
+SERVER_HEADERS := $(shell $(PG_CONFIG) --includedir-server)
 ifeq ($(shell command -v $(GATE_CC)),)
 LEFT_OUT = there is no C compiler (Debian: package gcc)
-else ifeq ($(wildcard $(shell $(PG_CONFIG) --includedir-server)/postgres.h),)
+else ifeq ($(wildcard $(SERVER_HEADERS)/postgres.h),)
 LEFT_OUT = the server's headers are missing (Debian: package postgresql-server-dev-NN)
+else ifneq ($(shell $(GATE_CC) -I. -I$(SERVER_HEADERS) $(shell $(PG_CONFIG) --cppflags) -fsyntax-only -x c $(SERVER_HEADERS)/postgres.h 2>/dev/null && echo usable),usable)
+LEFT_OUT = $(GATE_CC) cannot compile the server's postgres.h (give CC= the compiler that built PostgreSQL)
 endif
 
 ifdef LEFT_OUT

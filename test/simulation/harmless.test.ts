@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { quick } from '../support/part.js';
+import { everything, quick } from '../support/part.js';
 import { describeFault } from './faults/fault-plan.js';
 import { runHarmless } from './faults/harmless.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
 import { perform } from './scenarios/scenario.js';
 
-const seeds = quick ? 25 : 200;
+const seeds = quick ? 25 : everything ? 200 : 80;
 
 test('tolerable faults, one at a time, cause no failover', () => {
   const failures: string[] = [];

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
-import { quick } from '../support/part.js';
+import { everything, quick } from '../support/part.js';
 import { run } from './runs/run.js';
 
 /** The full count meets every kind of fault many times. */
-const fixedSeeds = quick ? 45 : 250;
-const freshSeeds = quick ? 15 : 150;
+const fixedSeeds = quick ? 45 : everything ? 250 : 100;
+const freshSeeds = quick ? 15 : everything ? 150 : 60;
 
 function assertNoViolation(seeds: Iterable<number>): void {
   const failures: string[] = [];
