@@ -263,6 +263,15 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
   }
 }
 
+/** The guard kills a frozen master while this worker still waits for a new session. That is no crash. */
+function noteDeath(k: Keeper, turn: Turn, role: Down, isFenced: boolean): void {
+  const { lastAlive } = ownLink(k);
+  const silentMs = k.now - lastAlive;
+  if (role.wasMaster && k.awakeSince <= lastAlive && silentMs >= silenceBoundMs(k) && !isLeftAlone(k))
+    note(k, turn, 'server-frozen', { silentMs: Math.round(silentMs) });
+  else note(k, turn, isFenced ? 'server-found-fenced' : 'server-crashed');
+}
+
 function ingestInspection(
   k: Keeper,
   turn: Turn,
@@ -271,7 +280,7 @@ function ingestInspection(
 ): void {
   if (role.server !== 'unknown' && role.server !== 'stopped-clean') return;
   if (server === 'crashed') {
-    if (role.saidLeft !== true) note(k, turn, isFenced === true ? 'server-found-fenced' : 'server-crashed');
+    if (role.saidLeft !== true) noteDeath(k, turn, role, isFenced === true);
     // In a pause, the operator has T to restart a crashed master as it is. After T the votes are freed,
     // because a failover request that overrules the pause needs them. Fencing is needed because a server
     // without standby.signal would start writable, and it may start only as a standby that follows nobody.

@@ -3,7 +3,7 @@
  */
 
 import { openRequest, pauseOf } from '../../../src/core/model/plan.js';
-import { failoverTimeMs } from '../../../src/core/model/types.js';
+import { failoverTimeMs, holdNames } from '../../../src/core/model/types.js';
 import { defaultSettings } from '../../support/core-state.js';
 import type { Violation } from '../checks/checkers.js';
 import { replicaProblem } from '../checks/replicas.js';
@@ -19,7 +19,7 @@ import {
 } from '../faults/operators.js';
 import { bringBack } from '../faults/witness-faults.js';
 import { type Cluster, Cluster as ClusterClass, type Topology } from '../model/cluster.js';
-import { syncSetting } from '../model/configuration.js';
+import { namesOf, syncSetting } from '../model/configuration.js';
 import type { Host, WorkerClass } from '../model/host.js';
 import { Random } from '../model/random.js';
 import { holds } from '../model/wal.js';
@@ -288,8 +288,11 @@ function repairAsOperator(cluster: Cluster): void {
 /** Whether operators have removed every standby that the master lists. In strict mode, commits then wait for ever. */
 function listsNoStandby({ writable: [master] }: Cluster): boolean {
   const row = master?.server.row ?? null;
-  if (row === null || row.syncWished === 0) return false;
-  const { names } = syncSetting(row.syncWish);
+  if (master === undefined || row === null) return false;
+  // A list that names no registered standby stays in force, and the cluster state does not record it.
+  const list = row.syncWished > 0 ? row.syncWish : namesOf(master.server.configuration);
+  if (list === '' || list === holdNames) return false;
+  const { names } = syncSetting(list);
   return !row.nodes.some(({ name }) => name !== row.master && names.includes(name));
 }
 
