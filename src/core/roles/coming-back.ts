@@ -168,7 +168,7 @@ function returnToMaster(k: Keeper, turn: Turn, stray: Stray): boolean {
   return rejoin(k, turn, stray, modeFor(isOtherHistory(ours, stray.theirs)), why);
 }
 
-const modeFor = (otherHistory: boolean): RejoinMode =>
+export const modeFor = (otherHistory: boolean): RejoinMode =>
   otherHistory ? 'copy-other-history' : 'rewind-or-copy';
 
 /** Starts the rejoin once the other voters are a majority and this worker holds the local vote. */

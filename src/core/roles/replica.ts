@@ -20,7 +20,7 @@ import type { Observation } from '../model/types.js';
 import { enterDown } from '../own-server/own-server.js';
 import { enterRejoin } from '../own-server/rejoin.js';
 import { mayNeverSettle } from '../replication/archive-readers.js';
-import { otherHistoryMs, strayBoundMs } from './coming-back.js';
+import { modeFor, otherHistoryMs, strayBoundMs } from './coming-back.js';
 import { hasSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
 import { chooseSource } from './replica-upstream.js';
@@ -56,9 +56,11 @@ export function decideReplica(k: Keeper, turn: Turn, role: ReplicaRole): void {
   if (role.shown === 'promoted') role.shown = 'waiting';
   const master = livingMaster(k);
   const isChanging = master?.obs != null && follow(k, turn, { role, master, theirs: master.obs, ours });
-  if (master === undefined) Object.assign(role, { stuckSince: null, unfitSince: null });
-  if (master === undefined && role.shown !== 'diverged')
-    role.shown = isStreaming(ours) ? 'streaming' : 'waiting';
+  if (master === undefined) {
+    role.stuckSince = null;
+    role.unfitSince = null;
+    if (role.shown !== 'diverged') role.shown = isStreaming(ours) ? 'streaming' : 'waiting';
+  }
   if (isChanging || k.role !== role) return;
   if (own.vote !== null) releaseVotes(k, turn);
   // With the short retry interval, a replica would ask a dead source a hundred times a second.
@@ -74,11 +76,11 @@ function isStreaming({ walReceiver }: Observation): boolean {
 /** Returns true while it is changing the local server, and so needs the local vote. */
 function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
   const { role, master, theirs, ours } = seen;
-  if (ours.fenced) return rebuild(k, turn, seen, modeFor(seen), 'this replica is fenced');
+  const isOther = isOtherHistory(ours, theirs);
+  if (ours.fenced) return rebuild(k, turn, seen, modeFor(isOther), 'this replica is fenced');
   const source = chooseSource(k, turn, role, master, ours);
   const server = serverNamed(k, source.voter);
   if (server === undefined) return false;
-  const isOther = isOtherHistory(ours, theirs);
   const isCurrent = isPointedAt(ours, server) && usesReplicationHost(ours, server);
   if (!isOther && (!isCurrent || hasOldPassword(ours, server))) return point(k, turn, seen, source);
   const moves = role.replayedTo !== null && ours.replayed > role.replayedTo;
@@ -108,10 +110,6 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
   if (source === master) return repair(k, turn, seen, lacksPromotion);
   role.avoidUpstreamUntil = k.now + avoidUpstreamMs;
   return point(k, turn, seen, master);
-}
-
-function modeFor({ ours, theirs }: Seen): RejoinMode {
-  return isOtherHistory(ours, theirs) ? 'copy-other-history' : 'rewind-or-copy';
 }
 
 function point(k: Keeper, turn: Turn, { role, ours }: Seen, source: Link): true {
