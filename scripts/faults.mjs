@@ -67,7 +67,7 @@ if (records.length === 0 && values.case !== undefined && total.failed === 0)
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
-const page = pageOf(records, { began, minutes, failed: total.failed });
+const page = pageOf(records, { minutes, failed: total.failed });
 if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
   writeFileSync(join(root, 'docs', 'faults.md'), page);
 else console.log(`\n${page}`);
