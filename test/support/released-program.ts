@@ -6,7 +6,11 @@ import { join } from 'node:path';
 import { packageFolder } from './extension-files.js';
 
 /** The commit of each release. */
-const releases: Readonly<Record<string, string>> = { '0.1.0': '7eb9db6', '0.2.0': '052a132' };
+const releases: Readonly<Record<string, string>> = {
+  '0.1.0': '7eb9db6',
+  '0.2.0': '052a132',
+  '0.3.0': 'dca8a8db',
+};
 
 export class ReleasedProgram {
   readonly #folder: string;

@@ -34,19 +34,29 @@ const firstGrants = `grant usage on schema pgkeeper to ${role};
   grant usage, select, update on all sequences in schema pgkeeper to ${role};
   grant execute on all functions in schema pgkeeper to ${role}`;
 
+const secondGrants = `${firstGrants};
+  grant select, insert, update, delete on pgkeeper.witness_info, pgkeeper.requests, pgkeeper.node_plan to ${role};
+  grant select, update on pgkeeper.cluster_plan to ${role};
+  grant select on pgkeeper.repl_status to ${role}`;
+const secondRows = `${witnessByHand('w')}; insert into pgkeeper.node_plan values ('n2', true, 7);
+  update pgkeeper.cluster_plan set pause = 'on';
+  insert into pgkeeper.requests (kind, target, epoch) values ('switchover', 'n2', 0)`;
+
 /** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
 const releases = [
   { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
+  { version: '0.2.0', count: 2, grants: secondGrants, rows: secondRows },
   {
-    version: '0.2.0',
-    count: 2,
-    grants: `${firstGrants};
-      grant select, insert, update, delete on pgkeeper.witness_info, pgkeeper.requests, pgkeeper.node_plan to ${role};
-      grant select, update on pgkeeper.cluster_plan to ${role};
-      grant select on pgkeeper.repl_status to ${role}`,
-    rows: `${witnessByHand('w')}; insert into pgkeeper.node_plan values ('n2', true, 7);
-      update pgkeeper.cluster_plan set pause = 'on';
-      insert into pgkeeper.requests (kind, target, epoch) values ('switchover', 'n2', 0)`,
+    version: '0.3.0',
+    count: 3,
+    grants: `${secondGrants};
+      grant select, insert, update, delete on pgkeeper.lag_samples, pgkeeper.replica_info, pgkeeper.replication_hosts,
+        pgkeeper.settings, pgkeeper.settings_trial to ${role};
+      grant select on pgkeeper.history, pgkeeper.lag_history to ${role}`,
+    rows: `${secondRows}; insert into pgkeeper.replica_info (name, conninfo) values ('r1', 'host=r');
+      insert into pgkeeper.replication_hosts (name, host) values ('n2', 'second');
+      insert into pgkeeper.settings values ('work_mem', '8MB', now(), 'postgres');
+      insert into pgkeeper.lag_samples (at, master, name, state) values (now(), 'n1', 'n2', 'streaming')`,
   },
 ] as const;
 

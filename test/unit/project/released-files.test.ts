@@ -17,6 +17,11 @@ const released = {
     '8ad6b1f015636a99d88721e2db0ccfbd8fef6a41d5b67ac6fcfa8417a3ac6871',
   'migrations/0001_pg_keeper-0.1.0.sql': '2388d3b9d212835a51100981eb21035386fdb0ce2456a14db5d70f5d9f00a5f6',
   'migrations/0002_pg_keeper-0.2.0.sql': '88e6cae71ee07d72ac368065df96ad2b734fb0e9a047f4e945868aaa4c4f78f1',
+  'extension/released/pg_keeper--0.3.0.sql':
+    '3542c1bbb3fd70dc973458e23bd93f94b2764fe0b22d161d735dbdf1cf4e8f74',
+  'extension/upgrades/pg_keeper--0.2.0--0.3.0.sql':
+    '82e4ac9fc0afd049612e4d9d03640fe28e20796b399d0c519b1d145e648206a1',
+  'migrations/0003_pg_keeper-0.3.0.sql': 'd8d5f8ebe134808b1b5310c833b6f8814879fcc91f4ce959e58aa406f97786d6',
 };
 
 test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
