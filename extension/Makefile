@@ -26,7 +26,8 @@ GATE_CC    := $(if $(shell command -v $(BUILT_WITH)),$(BUILT_WITH),cc)
 else
 GATE_CC    := $(firstword $(CC))
 endif
-SERVER_HEADERS := $(shell $(PG_CONFIG) --includedir-server)
+# SERVER_HEADERS may name headers that were unpacked elsewhere.
+SERVER_HEADERS ?= $(shell $(PG_CONFIG) --includedir-server)
 ifeq ($(shell command -v $(GATE_CC)),)
 LEFT_OUT = there is no C compiler (Debian: package gcc)
 else ifeq ($(wildcard $(SERVER_HEADERS)/postgres.h),)
@@ -39,6 +40,7 @@ ifdef LEFT_OUT
 $(info Leaving out the commit gate, pg_keeper.so: $(LEFT_OUT). pgkeeper works without it, unless shared_preload_libraries names it.)
 else
 MODULE_big = pg_keeper
+PG_CPPFLAGS = -I$(SERVER_HEADERS)
 OBJS       = src/commit.o src/gate.o src/mark.o src/pg_keeper.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
 # The module has nothing that the JIT could inline, so it does not need clang.

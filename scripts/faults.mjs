@@ -2,13 +2,16 @@
 // namespace, so this needs root. A full run writes docs/faults.md. A run with PATTERN or --case does not.
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { pageOf } from './fault-page.mjs';
-import { keepServersInMemory } from './memory-folder.mjs';
-import { measurePace } from './pace.mjs';
-import { filesIn, finish, minute, round, total } from './rounds.mjs';
-import { anyServer, build, compile, installDependencies, root } from './setup.mjs';
+import { build, compile, installDependencies, root } from './setup.mjs';
+import { jobsIn, withEnvironment } from './tests/jobs.mjs';
+import { keepServersInMemory } from './tests/memory-folder.mjs';
+import { measurePace } from './tests/pace.mjs';
+import { Programs } from './tests/programs.mjs';
+import { minute, round } from './tests/rounds.mjs';
+import { finish, total } from './tests/summary.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          run only the files of test/faults whose path contains it
@@ -24,9 +27,12 @@ const { values, positionals } = readArguments({
 const [pattern = ''] = positionals;
 
 installDependencies();
-const programs = values.bin ?? (await anyServer());
 compile();
 build();
+const programs = await Programs.prepare({ withFaults: true });
+const server = await (values.bin === undefined
+  ? programs.mainServer()
+  : programs.serverIn(resolve(values.bin)));
 keepServersInMemory();
 const paceOf = measurePace();
 
@@ -35,27 +41,25 @@ const order =
   'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks double-faults sync-off gate one-address'.split(
     ' ',
   );
-const place = (file) => [...order, basename(file, '.test.js')].indexOf(basename(file, '.test.js'));
-const files = filesIn('faults', pattern).sort((a, b) => place(a) - place(b));
-if (files.length === 0)
+const place = ({ name }) => [...order, basename(name)].indexOf(basename(name));
+const jobs = jobsIn('faults', pattern).sort((a, b) => place(a) - place(b));
+if (jobs.length === 0)
   wrongUsage(`no file has "${pattern}" in its path; the files are ${order.join(', ')}`, usage);
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-faults-'));
 const recordsPath = join(folder, 'records');
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
 
 const began = Date.now();
-for (const file of files) {
-  await round(basename(file, '.test.js'), [file], {
-    concurrency: 1,
-    environment: {
-      ...(programs !== null && { PGKEEPER_TEST_BIN: programs }),
-      PGKEEPER_FAULT_RECORDS: recordsPath,
-      PGKEEPER_FAULT_CASE: values.case ?? '',
-      ...paceOf(1),
-    },
-    timeoutMs: 20 * minute,
-  });
-}
+const environment = {
+  ...server?.environment,
+  PGKEEPER_FAULT_RECORDS: recordsPath,
+  PGKEEPER_FAULT_CASE: values.case ?? '',
+  ...paceOf(1),
+};
+await round('faults on real hosts', withEnvironment(jobs, environment), {
+  concurrency: 1,
+  timeoutMs: 20 * minute,
+});
 const records = existsSync(recordsPath)
   ? readFileSync(recordsPath, 'utf8')
       .trim()
@@ -71,4 +75,4 @@ const page = pageOf(records, { minutes, failed: total.failed });
 if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
   writeFileSync(join(root, 'docs', 'faults.md'), page);
 else console.log(`\n${page}`);
-finish();
+finish(programs.advice());

@@ -1,8 +1,9 @@
 // Installs and builds what the demo, the tests and the benchmark need, on a machine that has only Node.js.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { condaInstall } from './conda.mjs';
 
 export const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -43,52 +44,24 @@ export function installBuildTools() {
   ]);
 }
 
-/**
- * Loads src/process/find-postgres.ts. It is bundled separately, because it is needed before the compilation.
- */
-async function loadFindPostgres() {
+/** Loads a module of src/, such as process/find-postgres. It is bundled, because it may not be compiled yet. */
+export async function loadSource(name) {
   const { buildSync } = await import('esbuild');
-  const outfile = join(root, 'build', 'find-postgres.mjs');
-  const source = join(root, 'src', 'process', 'find-postgres.ts');
+  const outfile = join(root, 'build', `${basename(name)}.mjs`);
+  const source = join(root, 'src', `${name}.ts`);
   buildSync({ entryPoints: [source], outfile, bundle: true, platform: 'node', format: 'esm' });
   return import(pathToFileURL(outfile).href);
 }
 
 /** The system's newest PostgreSQL 14 to 18 as `{ binDirectory, major }`, or null if there is none. */
 export async function systemServer() {
-  const { systemInstallations } = await loadFindPostgres();
+  const { systemInstallations } = await loadSource('process/find-postgres');
   return systemInstallations()[0] ?? null;
 }
 
-/**
- * The bin folder of this major version from conda-forge. The first call installs about 60 MB under build/.
- * Returns null if micromamba, mamba and conda are all missing, or if the installation fails.
- */
-export function condaServer(major) {
-  const place = join(root, 'build', 'servers', String(major));
-  const programs = join(place, 'bin');
-  const marker = join(place, 'complete');
-  if (existsSync(marker)) return programs;
-  const installer = ['micromamba', 'mamba', 'conda'].find(
-    (name) => spawnSync(name, ['--version']).status === 0,
-  );
-  if (installer === undefined) return null;
-  rmSync(place, { recursive: true, force: true });
-  console.log(`Installing PostgreSQL ${major} from conda-forge with ${installer} into ${place}`);
-  const source = ['--override-channels', '--channel', 'conda-forge', `postgresql=${major}`];
-  const { status, stdout, stderr } = spawnSync(
-    installer,
-    ['create', '--yes', '--quiet', '--prefix', place, ...source],
-    { encoding: 'utf8' },
-  );
-  if (status !== 0) {
-    console.log(
-      `!! ${installer} could not install PostgreSQL ${major}: ${(stderr.trim() || stdout.trim()).split('\n').slice(-5).join('\n')}`,
-    );
-    return null;
-  }
-  writeFileSync(marker, '');
-  return programs;
+/** The bin folder of this major version from conda-forge, or null. The first call installs it below `folder`. */
+export function condaServer(major, folder = join(root, 'build')) {
+  return condaInstall(`postgresql=${major}`, join(folder, 'servers', String(major)));
 }
 
 /**
@@ -106,17 +79,12 @@ export async function withServer(given) {
 }
 
 /** A folder with the programs that a server needs, without pg_rewind and pg_basebackup. */
-export function bareServer(programs) {
-  const bare = join(root, 'build', 'servers', 'bare');
+export function bareServer(programs, folder) {
+  const bare = join(folder, 'servers', 'bare');
   rmSync(bare, { recursive: true, force: true });
   mkdirSync(bare, { recursive: true });
   for (const name of ['postgres', 'initdb', 'pg_ctl']) symlinkSync(join(programs, name), join(bare, name));
   return bare;
-}
-
-/** Why the user who runs the servers cannot execute these programs, or null if that user can. */
-export async function whyOutOfReach(folder) {
-  return (await loadFindPostgres()).whyOutOfReach(folder);
 }
 
 export function build() {

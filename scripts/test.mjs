@@ -1,189 +1,143 @@
-// `npm test [-- PATTERN]`: installs what is missing, checks style and types, and runs the tests.
+// `npm test [-- PATTERN]`: fetches what is missing, checks style and types, and runs the tests.
 //
-// Unit tests run two at a time. Tests with single servers or with tolerant clusters run three at a time, and
-// timing-sensitive clusters run alone. They use the system's PostgreSQL. Tests that depend on the version
-// also run on the oldest and the newest one, from conda-forge. The simulation runs in the background.
+// Unit tests run two at a time. Tests with single servers or with tolerant clusters share one queue, and
+// timing-sensitive clusters run alone. The simulation uses the CPU time that they leave.
 import { spawnSync } from 'node:child_process';
-import { statSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
-import { readArguments } from './arguments.mjs';
-import { keepServersInMemory } from './memory-folder.mjs';
-import { measurePace } from './pace.mjs';
-import { filesIn, finish, minute, round, roundAside, total } from './rounds.mjs';
+import { join, resolve } from 'node:path';
+import { readArguments, wrongUsage } from './arguments.mjs';
+import { bareServer, build, compile, installDependencies, root } from './setup.mjs';
+import { jobsIn, saveDurations, slowestFirst, withEnvironment } from './tests/jobs.mjs';
+import { keepServersInMemory } from './tests/memory-folder.mjs';
+import { measurePace } from './tests/pace.mjs';
+import { Programs } from './tests/programs.mjs';
+import { minute, round } from './tests/rounds.mjs';
+import { durations, finish, recordFailure } from './tests/summary.mjs';
 import {
-  bareServer,
-  build,
-  compile,
-  condaServer,
-  installDependencies,
-  root,
-  systemServer,
-  whyOutOfReach,
-} from './setup.mjs';
+  appliesTo,
+  copiesData,
+  dependsOnVersion,
+  needsNewest,
+  newestMajor,
+  otherMajors,
+} from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
-  PATTERN     run only the test files whose path contains it (default: all)
-  --quick     no real servers, and few seeds in the simulation (about 3 minutes)
-  --all       every test, also the longest, on every version of PostgreSQL
-  --bin DIR   every test, only with the PostgreSQL programs in DIR`;
+  PATTERN            run only the test files whose path contains it, on one version of PostgreSQL
+  --quick            no real servers, and few seeds in the simulation
+  --all              add the other versions of PostgreSQL, the packages, and more seeds
+  --bin DIR          use only the PostgreSQL programs in DIR
+  --save-durations   write test/durations.json, by which later runs start the slowest files first`;
 const { values, positionals } = readArguments({
   usage,
-  options: { quick: { type: 'boolean' }, all: { type: 'boolean' }, bin: { type: 'string' } },
+  options: {
+    quick: { type: 'boolean' },
+    all: { type: 'boolean' },
+    bin: { type: 'string' },
+    'save-durations': { type: 'boolean' },
+  },
   positionals: 1,
 });
-const { quick = false, all = false } = values;
+const { quick = false, all = false, 'save-durations': savesDurations = false } = values;
 const [pattern = ''] = positionals;
-const given = values.bin === undefined ? null : resolve(values.bin);
-/** Tests that depend on the major version: SQL, views and functions, votes, and one failover. */
-const dependsOnVersion =
-  /(registry-(functions|install|upgrade|rights|defaults|conninfo|settings)|assumptions|half-rewound|poll|schema-drift|vote-sessions|resignation|master-again|five-nodes|servers\/gate)\.test\.js$/;
-/** The folders of test/integration. `pace` stretches T, because parallel clusters slow each other down. */
-const groups = [
-  { folder: 'servers', title: 'real servers', concurrency: 3 },
-  { folder: 'parallel', title: 'real clusters, three at a time', concurrency: 3, pace: 1.5 },
-  { folder: 'serial', title: 'real clusters', concurrency: 1, pace: 1 },
-];
-/** Larger files tend to take longer, and a round ends soonest if they start first. */
-const largestFirst = (a, b) => statSync(b).size - statSync(a).size;
-/**
- * These run only with --all, --bin or a pattern. They are long, and seldom affected by a change or covered by
- * the fault suite.
- */
-const rareFiles = [
-  'advice',
-  'archive',
-  'archive-gap',
-  'boot',
-  'clone-command',
-  'dashboard',
-  'durability',
-  'from-patroni',
-  'gate-adoption',
-  'gate-cluster',
-  'gate-setup',
-  'haproxy',
-  'lags-and-history',
-  'logical-leftovers',
-  'logical-slots',
-  'logical-stop',
-  'long-history',
-  'major-upgrade',
-  'master-history',
-  'missing-wal',
-  'monitoring',
-  'operator-mistakes',
-  'partitions',
-  'pgbackrest',
-  'pgbouncer',
-  'replica-commands',
-  'replication-host',
-  'replicas',
-  'restart',
-  'second-site',
-  'service-manager',
-  'session-defaults',
-  'set',
-  'tablespaces',
-  'two-networks',
-];
-const isRare = (file) => rareFiles.includes(basename(file, '.test.js'));
-/** Tests that also run without pg_rewind and pg_basebackup, where data is copied by other means. */
-const isCopying = all ? /(copy-source|clone|rejoin|switchover)\.test\.js$/ : /copy-source\.test\.js$/;
+if (savesDurations && (quick || pattern !== ''))
+  wrongUsage('--save-durations needs a whole run, without --quick and without a pattern', usage);
+
+/** Clusters mostly wait, so more of them run at once than there are cores. */
+const clustersAtOnce = 4;
 /** The options of a round on real servers. The timeout applies to each file. */
 const onServers = { timeoutMs: 10 * minute, secondTry: true };
-/** In the usual run, some tests skip their longest steps and the second of two modes. */
-const isUsual = !all && given === null && pattern === '';
-const part = isUsual ? 'usual' : '';
-/** With --quick, the simulation runs few seeds, unless --all or a pattern asks for the full depth. */
-const simulationPart = quick && !all && pattern === '' ? 'quick' : part;
+const packageJobs = !quick && (all || pattern !== '') ? jobsIn('packages', pattern) : [];
 
-/** Finds the usable PostgreSQL installations. The first one runs all tests. */
-async function findServers() {
-  const system = await systemServer();
-  const found = [["the system's PostgreSQL", system?.binDirectory ?? null]];
-  for (const major of all ? [18, 17, 16, 14] : [18, 14])
-    if (major !== system?.major) found.push([`PostgreSQL ${major} from conda-forge`, condaServer(major)]);
-  const there = found.filter(([, folder]) => folder !== null);
-  const reasons = await Promise.all(there.map(([, folder]) => whyOutOfReach(folder)));
-  for (const reason of new Set(reasons)) if (reason !== null) console.log(`\n!! ${reason}`);
-  const usable = there.filter((_, i) => reasons[i] === null);
-  if (usable.length === 0) {
-    console.log('\n!! No PostgreSQL found to test with. Install it (on Debian: apt-get install postgresql).');
-    total.failed += 1;
-  }
-  return usable;
+function lint() {
+  const biome = join(root, 'node_modules', '.bin', 'biome');
+  const { status } = spawnSync(biome, ['check', '--error-on-warnings', '.'], { cwd: root, stdio: 'inherit' });
+  if (status !== 0) recordFailure('biome reported problems; see the beginning of this output');
 }
 
-let styleFailed = false;
-installDependencies();
-if (pattern === '') {
-  const lint = spawnSync(join(root, 'node_modules', '.bin', 'biome'), ['check', '--error-on-warnings', '.'], {
-    cwd: root,
-    stdio: 'inherit',
+function simulate() {
+  const depth = all || pattern !== '' ? '' : quick ? 'quick' : 'usual';
+  const jobs = withEnvironment(jobsIn('simulation', pattern), { PGKEEPER_TEST_PART: depth });
+  return round('simulation', jobs, { concurrency: 2, timeoutMs: 80 * minute, inBackground: !quick });
+}
+
+/** The installations for the files that depend on the version. */
+async function otherServers(programs, main) {
+  const isWanted = values.bin === undefined && (all || pattern === '');
+  const servers = [];
+  for (const major of isWanted ? otherMajors(all) : [])
+    if (major !== main.major) servers.push(await programs.condaServer(major));
+  return servers.filter((server) => server !== null);
+}
+
+/** The jobs of test/integration, for all installations. */
+async function integrationJobs(programs, main) {
+  const files = jobsIn('integration', pattern);
+  const others = await otherServers(programs, main);
+  const on = ({ major, environment }, jobs) => withEnvironment(jobs, environment, `on ${major}`);
+  const runsElsewhere = (job) => others.some(({ major }) => appliesTo(job, major));
+  const newest = files.some(needsNewest) ? await programs.condaServer(newestMajor) : null;
+  const jobs = [
+    ...on(
+      main,
+      files.filter((job) => appliesTo(job, main.major) || !runsElsewhere(job)),
+    ),
+    ...others.flatMap((server) =>
+      on(
+        server,
+        files.filter((job) => dependsOnVersion(job) && appliesTo(job, server.major)),
+      ),
+    ),
+    ...withEnvironment(
+      files.filter((job) => copiesData(job, all)),
+      { PGKEEPER_TEST_BIN: bareServer(main.binDirectory, process.env.PGKEEPER_TEST_PROGRAMS) },
+      'without pg_rewind and pg_basebackup',
+    ),
+  ];
+  return slowestFirst(withEnvironment(jobs, { PGKEEPER_TEST_NEWEST_BIN: newest?.binDirectory }));
+}
+
+async function testOnServers(programs, paceOf) {
+  const main = await (values.bin === undefined
+    ? programs.mainServer()
+    : programs.serverIn(resolve(values.bin)));
+  if (main === null) return recordFailure('there is no PostgreSQL to test with');
+  const jobs = await integrationJobs(programs, main);
+  const isSerial = ({ name }) => name.startsWith('integration/serial/');
+  // Clusters that run together slow each other down, so they get a longer T.
+  const together = withEnvironment(
+    jobs.filter((job) => !isSerial(job)),
+    paceOf(1.5),
+  );
+  await round('real servers and clusters', together, { concurrency: clustersAtOnce, ...onServers });
+  const faults = withEnvironment(jobsIn('faults', pattern), {
+    ...main.environment,
+    PGKEEPER_FAULTS: 'quick',
   });
-  if (lint.status !== 0) styleFailed = true;
+  const alone = withEnvironment([...jobs.filter(isSerial), ...faults], paceOf(1));
+  await round('timing-sensitive clusters, and some faults on real hosts', alone, {
+    concurrency: 1,
+    ...onServers,
+  });
+  await round('packages', withEnvironment(packageJobs, main.environment), {
+    concurrency: 1,
+    ...onServers,
+    timeoutMs: 20 * minute,
+  });
 }
+
+installDependencies();
+if (pattern === '') lint();
 compile();
 build();
-
-await round('unit tests', filesIn('unit', pattern), {
-  concurrency: 2,
-  timeoutMs: 5 * minute,
-});
-const simulation = [
-  'simulation',
-  filesIn('simulation', pattern),
-  { concurrency: 2, environment: { PGKEEPER_TEST_PART: simulationPart }, timeoutMs: 40 * minute },
-];
-if (quick) await round(...simulation);
+const programs = await Programs.prepare({ withPackages: packageJobs.length > 0 });
+await round('unit tests', jobsIn('unit', pattern), { concurrency: 2, timeoutMs: 5 * minute });
+if (quick) await simulate();
 else {
   const paceOf = measurePace();
-  const simulationEnds = roundAside(...simulation);
   keepServersInMemory();
-  const servers = given === null ? await findServers() : [[given, given]];
-  for (const [i, [title, folder]] of servers.entries()) {
-    const isChosen = (file) => !isUsual || (!isRare(file) && (i === 0 || dependsOnVersion.test(file)));
-    for (const group of groups) {
-      const files = filesIn(join('integration', group.folder), pattern).filter(isChosen).sort(largestFirst);
-      await round(`${group.title}: ${title}`, files, {
-        concurrency: group.concurrency,
-        environment: {
-          PGKEEPER_TEST_BIN: folder,
-          PGKEEPER_TEST_PART: part,
-          ...(group.pace === undefined ? {} : paceOf(group.pace)),
-        },
-        ...onServers,
-      });
-    }
-  }
-  const [first] = servers;
-  if (first !== undefined) {
-    await round(
-      'without pg_rewind and pg_basebackup',
-      filesIn('integration', pattern).filter((file) => isCopying.test(file)),
-      {
-        concurrency: 1,
-        environment: { PGKEEPER_TEST_BIN: bareServer(first[1]), PGKEEPER_TEST_PART: part, ...paceOf(1) },
-        ...onServers,
-      },
-    );
-    await round('some faults on real hosts (npm run faults runs all)', filesIn('faults', pattern), {
-      concurrency: 1,
-      environment: { PGKEEPER_TEST_BIN: first[1], PGKEEPER_FAULTS: 'quick', ...paceOf(1) },
-      ...onServers,
-    });
-    if (all || pattern !== '')
-      await round('packages', filesIn('packages', pattern), {
-        concurrency: 1,
-        environment: { PGKEEPER_TEST_BIN: first[1] },
-        ...onServers,
-        timeoutMs: 20 * minute,
-      });
-  }
-  await simulationEnds();
+  await Promise.all([simulate(), testOnServers(programs, paceOf)]);
 }
-if (styleFailed) {
-  console.log('\n!! biome reported problems; see the beginning of this output');
-  total.failed += 1;
-}
-finish();
+if (savesDurations) saveDurations(durations);
+const advice = programs.advice();
+if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true, no program may be missing');
+finish(advice);

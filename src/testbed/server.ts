@@ -74,9 +74,9 @@ export class TestServer {
     return withKeywords(words, this.#keywords);
   }
 
-  async initialise(): Promise<void> {
+  async initialise(initdbOptions: readonly string[] = []): Promise<void> {
     const more = '-U postgres -A trust --no-sync -E UTF8 --locale=C'.split(' ');
-    await this.#command('initdb', ['-D', this.dataDirectory, ...more]);
+    await this.#command('initdb', ['-D', this.dataDirectory, ...more, ...initdbOptions]);
     await appendFile(
       join(this.dataDirectory, 'pg_hba.conf'),
       'host all all all trust\nhost replication all all trust\n',

@@ -6,6 +6,9 @@ import { fileURLToPath } from 'node:url';
 /** The bundle that users run. It starts in half the time of the compiled files. */
 export const program = fileURLToPath(new URL('../../../dist/pgkeeper.js', import.meta.url));
 
+/** The environment of a worker whose upkeep runs every 2 s. The demo and the fault suite keep the real 10 s. */
+export const shortUpkeep = { PGKEEPER_TEST_UPKEEP_MS: '2000' };
+
 export interface Outcome {
   readonly code: number | null;
   readonly out: string;

@@ -5,7 +5,15 @@
  * themselves.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { migrationsFolder } from '../../src/postgres/migrations.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
@@ -53,7 +61,7 @@ export function installExtension(installation: PostgresInstallation, folder: str
   }
   const binDirectory = copyPrograms(within, ask);
   const copied = join(binDirectory, 'pg_config');
-  if (ask('sharedir', copied) !== share)
+  if (!['sharedir', 'pkglibdir'].every((what) => ask(what, copied).startsWith(within)))
     return {
       kind: 'impossible',
       why: `the programs in ${installation.binDirectory} cannot be relocated`,
@@ -68,7 +76,9 @@ function copyPrograms(within: string, ask: (what: string) => string): string {
   const binDirectory = join(within, bin);
   mkdirSync(binDirectory, { recursive: true });
   for (const program of ['postgres', 'initdb', 'pg_ctl', 'pg_config'])
-    copyFileSync(join(bin, program), join(binDirectory, program));
+    writeFileSync(join(binDirectory, program), relocated(join(bin, program), within, [share, library]), {
+      mode: 0o755,
+    });
   linkEntries(share, join(within, share), ['extension']);
   linkEntries(join(share, 'extension'), join(within, share, 'extension'), []);
   // Not one link to the folder: make would install pg_keeper.so into the tested PostgreSQL.
@@ -76,8 +86,24 @@ function copyPrograms(within: string, ask: (what: string) => string): string {
   return binDirectory;
 }
 
+/**
+ * The program's bytes, with `folders` moved below `within`. conda-forge's programs do not locate their files
+ * relative to themselves. Their installer writes the paths into them, with room to spare. Other programs have
+ * no such room, and are returned unchanged.
+ */
+function relocated(program: string, within: string, folders: readonly string[]): Buffer {
+  const bytes = readFileSync(program);
+  for (const folder of folders) {
+    const moved = `${join(within, folder)}\0`;
+    const padded = folder.padEnd(moved.length, '\0');
+    for (let at = bytes.indexOf(padded); at >= 0; at = bytes.indexOf(padded, at + moved.length))
+      bytes.write(moved, at);
+  }
+  return bytes;
+}
+
 /** Skips any pg_keeper files installed on the system, because the test must use its own. */
-function linkEntries(from: string, to: string, except: readonly string[]): void {
+export function linkEntries(from: string, to: string, except: readonly string[]): void {
   mkdirSync(to, { recursive: true });
   for (const entry of readdirSync(from)) {
     if (!except.includes(entry) && !/^pg_keeper(--|\.)/.test(entry))

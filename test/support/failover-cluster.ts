@@ -11,7 +11,7 @@ import { type ClusterOptions, keeperRole, TestCluster, type TestNode } from '../
 import type { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { auditWrites, createWritesTable, overlapOf, Writer } from '../../src/testbed/writer.js';
-import { program } from './command-line.js';
+import { program, shortUpkeep } from './command-line.js';
 import { preparedServers } from './prepared-servers.js';
 import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 
@@ -49,6 +49,7 @@ export class FailoverCluster {
       keepaliveCount: failoverTimeMs / keepaliveMs,
       ...preparedServers(options),
       ...options,
+      environmentOf: (name) => ({ ...shortUpkeep, ...options.environmentOf?.(name) }),
       // fsync only slows the tests down. The writes of a killed process survive unless the whole machine
       // crashes.
       settings: { fsync: 'off', ...options.settings },
@@ -142,7 +143,7 @@ export class FailoverCluster {
   }
 
   /**
-   * Waits until every standby streams through its slot, about ten seconds after its registration. The WAL
+   * Waits until every standby streams through its slot, one upkeep period after its registration. The WAL
    * receiver restarts for that, and a switchover requested at that moment is refused because the target is
    * not streaming.
    */

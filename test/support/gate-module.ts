@@ -1,5 +1,5 @@
 /** Builds the commit gate for the PostgreSQL under test, outside the source tree and that installation. */
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   cpSync,
@@ -15,8 +15,11 @@ import {
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
+import { linkEntries } from './extension-files.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
+/** A folder that the servers' user can enter. scripts/tests/programs.mjs chooses it. */
+const programs = process.env['PGKEEPER_TEST_PROGRAMS'] ?? join(root, 'build');
 const extension = join(root, 'extension');
 
 /** The reason to give if `gateFolder` returns null. */
@@ -27,7 +30,7 @@ export function gateFolder({ binDirectory, version }: PostgresInstallation): str
   const hash = createHash('sha256').update(binDirectory + version);
   for (const name of readdirSync(join(extension, 'src')).filter((one) => /\.[ch]$/.test(one)))
     hash.update(readFileSync(join(extension, 'src', name)));
-  const folder = join(root, 'build', 'gate', hash.digest('hex').slice(0, 12));
+  const folder = join(programs, 'gate', hash.digest('hex').slice(0, 12));
   if (existsSync(join(folder, 'pg_keeper.so'))) return folder;
   const pgConfig = join(binDirectory, 'pg_config');
   if (!existsSync(pgConfig)) return null;
@@ -52,4 +55,14 @@ export function gateFolder({ binDirectory, version }: PostgresInstallation): str
 /** The settings with which a server loads the module from that folder. */
 export function gateSettings(folder: string): Record<string, string> {
   return { dynamic_library_path: `${folder}:$libdir`, shared_preload_libraries: 'pg_keeper' };
+}
+
+/**
+ * Makes `folder` a stand-in for $libdir, with links to all libraries but the gate. This machine may have the
+ * gate installed.
+ */
+export function linkLibrariesWithoutGate({ binDirectory }: PostgresInstallation, folder: string): string {
+  const libdir = execFileSync(join(binDirectory, 'pg_config'), ['--pkglibdir'], { encoding: 'utf8' }).trim();
+  linkEntries(libdir, folder, []);
+  return folder;
 }

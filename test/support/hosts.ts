@@ -3,7 +3,7 @@
  * cut a link in one direction, the sender gets a wrong MAC address for the receiver, so its packets are
  * silently dropped. A link can also be refused by a firewall, lose its route, or become slow and lossy.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { SlowLink, type WireQuality } from './slow-link.js';
 
@@ -29,7 +29,9 @@ export function whyNoHosts(): string | null {
 
 /** Why this machine cannot run the firewall; null = it can. */
 export function whyNoFirewall(): string | null {
-  return existsSync('/usr/sbin/nft') ? null : 'refusing connections needs nft (apt-get install nftables)';
+  return spawnSync('nft', ['--version']).status === 0
+    ? null
+    : 'refusing connections needs nft (apt-get install nftables)';
 }
 
 function ip(...args: readonly string[]): void {

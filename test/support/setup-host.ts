@@ -19,8 +19,9 @@ import { localConninfo, readDataDirectory } from '../../src/process/data-directo
 import { ownerOfServers } from '../../src/process/default-owner.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { endAllProcesses } from '../../src/process/processes.js';
+import { runProgram } from '../../src/process/run-command.js';
 import { textOf } from '../../src/process/text-of.js';
-import { environment, type Outcome, program } from './command-line.js';
+import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
 import { guardsIn } from './guards.js';
 
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] || null);
@@ -69,6 +70,7 @@ export class SetupHost {
   startWorker(): void {
     const log = openSync(join(this.#folder, `${this.name}.log`), 'a');
     this.#worker = this.#spawn(['worker', '-D', this.data, '--log-format', 'text'], ['ignore', log, log], {
+      ...shortUpkeep,
       TESTBED_NODE: this.data,
     });
   }
@@ -99,6 +101,14 @@ export class SetupHost {
     } finally {
       await client.end();
     }
+  }
+
+  /** Uses pg_ctl. A session that waits in pg_promote() can conflict with the WAL that remains to be replayed. */
+  async promote(): Promise<void> {
+    const pgCtl = join(installation.binDirectory, 'pg_ctl');
+    const options = { deadlineMs: 60_000, asOwnerOf: this.data };
+    const { ok, output } = await runProgram(pgCtl, ['promote', '--wait', '-D', this.data], options);
+    if (!ok) throw new Error(output);
   }
 
   crash(): Promise<boolean> {

@@ -27,7 +27,8 @@ import { LogicalUpkeep } from './logical-upkeep.js';
 import { RequestPoller } from './request-poller.js';
 import { SettingsUpkeep } from './settings-upkeep.js';
 
-const upkeepMs = 10_000;
+/** Test clusters shorten the period, as they shorten T. */
+const upkeepMs = Number(process.env['PGKEEPER_TEST_UPKEEP_MS']) || 10_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
 const soonMs = 1000;
 /** The pause after a deletion of old events that found less than a full batch. */

@@ -15,7 +15,6 @@ import {
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { failed } from '../../support/outcomes.js';
-import { everything } from '../../support/part.js';
 
 describe('what keeps a node out of an election', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -176,57 +175,55 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
     await one.server.query('select pgkeeper.set_priority($1, 100)', [delayed.name]);
   });
 
-  if (everything)
-    step('a standby that was promoted by hand is named, and never recommended', async () => {
-      const [master, whole, promoted] = await roles();
-      await promoted.worker.stop();
-      await promoted.server.query('select pg_promote()');
-      await promoted.server.query(
-        'set synchronous_commit = local; create table own as select generate_series(1, 100000)',
-      );
-      await three.untilWriting();
-      const forecast = await forecastOn(master);
-      assert.equal(forecast.would_promote, null);
-      assert.match(forecast.way_out ?? '', new RegExp(`^start the worker of ${promoted.name} `));
-      const lacks = new RegExp(`${promoted.name} may lack acknowledged commits: .* is on .*${whole.name}`);
-      assert.match(forecast.warnings.join('\n'), lacks);
-      assert.match((await findingsOn(master)).find(({ topic }) => topic === 'history')?.text ?? '', lacks);
-      const since = performance.now();
-      master.worker.killNow();
-      master.server.kill();
-      // No election can end while this worker is stopped, so the commands see the same state throughout.
-      await whole.worker.kill();
-      promoted.worker.start();
-      const failover = (option: string) =>
-        pgkeeper(['failover', promoted.name, option, '-d', whole.server.conninfo()]);
-      const warning = await until('its worker runs', async () => {
-        const { code, err } = await failover('--dry-run');
-        return code === 0 && err;
-      });
-      assert.match(warning.replace(/\s+/g, ' '), lacks);
-      failed(await failover('--yes'), 4, /could lose acknowledged commits/);
-      whole.worker.start();
-      master.worker.start();
-      await three.untilWriting();
-      await three.assertNothingLost(await three.master());
-      three.assertNoOverlap(since);
-    });
-
-  if (everything)
-    stepWithoutSuperuser(
-      "a superuser's query that blocks replay is named before and after the crash",
-      async () => {
-        const [master, one, other] = await roles();
-        const [, session] = await blockReplay(master, [one, other]);
-        const cause = new RegExp(
-          `replay on ${other.name} waits for a table lock .* session ${session?.pid} \\(role "postgres", application "nightly report"`,
-        );
-        const statement = `on ${other.name}, as a superuser: SELECT pg_terminate_backend(${session?.pid});`;
-        await assertNamed(master, cause, statement, true);
-        const since = performance.now();
-        await crash(master, [one, other], 'votes-held');
-        await assertNamed(one, cause, statement);
-        await assertAdviceWorks(master, one, since);
-      },
+  step('a standby that was promoted by hand is named, and never recommended', async () => {
+    const [master, whole, promoted] = await roles();
+    await promoted.worker.stop();
+    await promoted.server.query('select pg_promote()');
+    await promoted.server.query(
+      'set synchronous_commit = local; create table own as select generate_series(1, 100000)',
     );
+    await three.untilWriting();
+    const forecast = await forecastOn(master);
+    assert.equal(forecast.would_promote, null);
+    assert.match(forecast.way_out ?? '', new RegExp(`^start the worker of ${promoted.name} `));
+    const lacks = new RegExp(`${promoted.name} may lack acknowledged commits: .* is on .*${whole.name}`);
+    assert.match(forecast.warnings.join('\n'), lacks);
+    assert.match((await findingsOn(master)).find(({ topic }) => topic === 'history')?.text ?? '', lacks);
+    const since = performance.now();
+    master.worker.killNow();
+    master.server.kill();
+    // No election can end while this worker is stopped, so the commands see the same state throughout.
+    await whole.worker.kill();
+    promoted.worker.start();
+    const failover = (option: string) =>
+      pgkeeper(['failover', promoted.name, option, '-d', whole.server.conninfo()]);
+    const warning = await until('its worker runs', async () => {
+      const { code, err } = await failover('--dry-run');
+      return code === 0 && err;
+    });
+    assert.match(warning.replace(/\s+/g, ' '), lacks);
+    failed(await failover('--yes'), 4, /could lose acknowledged commits/);
+    whole.worker.start();
+    master.worker.start();
+    await three.untilWriting();
+    await three.assertNothingLost(await three.master());
+    three.assertNoOverlap(since);
+  });
+
+  stepWithoutSuperuser(
+    "a superuser's query that blocks replay is named before and after the crash",
+    async () => {
+      const [master, one, other] = await roles();
+      const [, session] = await blockReplay(master, [one, other]);
+      const cause = new RegExp(
+        `replay on ${other.name} waits for a table lock .* session ${session?.pid} \\(role "postgres", application "nightly report"`,
+      );
+      const statement = `on ${other.name}, as a superuser: SELECT pg_terminate_backend(${session?.pid});`;
+      await assertNamed(master, cause, statement, true);
+      const since = performance.now();
+      await crash(master, [one, other], 'votes-held');
+      await assertNamed(one, cause, statement);
+      await assertAdviceWorks(master, one, since);
+    },
+  );
 });

@@ -13,7 +13,6 @@ import { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { depose } from '../../support/deposed-master.js';
 import { FailoverCluster, failoverTimeMs, installation, stepsOn } from '../../support/failover-cluster.js';
-import { everything } from '../../support/part.js';
 
 describe('the WAL archive across failovers', { concurrency: false }, () => {
   const archive = mkdtempSync(join(tmpdir(), 'pgkeeper-archive-'));
@@ -129,25 +128,21 @@ describe('the WAL archive across failovers', { concurrency: false }, () => {
     assert.ok(old.server.log().includes(`[${pid}]`));
   });
 
-  if (everything)
-    step(
-      'a failover with a healthy archive reports no gap, even if the former master stays down',
-      async () => {
-        const old = await three.master();
-        await three.untilAllVote(old.name);
-        const done = await switchWal(old);
-        await until('the segment is archived', () => isArchived(done));
-        await delay(failoverTimeMs);
-        const since = Date.now();
-        const next = await kill(old);
-        await delay(Math.max(10_000, 4 * failoverTimeMs) + 5000);
-        assert.deepEqual(
-          next.worker.decisions(since).filter(({ reason }) => reason === 'archive-gap'),
-          [],
-        );
-        old.worker.start();
-      },
+  step('a failover with a healthy archive reports no gap, even if the former master stays down', async () => {
+    const old = await three.master();
+    await three.untilAllVote(old.name);
+    const done = await switchWal(old);
+    await until('the segment is archived', () => isArchived(done));
+    await delay(failoverTimeMs);
+    const since = Date.now();
+    const next = await kill(old);
+    await delay(Math.max(10_000, 4 * failoverTimeMs) + 5000);
+    assert.deepEqual(
+      next.worker.decisions(since).filter(({ reason }) => reason === 'archive-gap'),
+      [],
     );
+    old.worker.start();
+  });
 
   step(
     'the new master reports the unarchived segments, and the former master archives them later',

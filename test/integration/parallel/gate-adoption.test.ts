@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { directoryAt, restartServer, startServer } from '../../../src/cli/commands/setup/local-server.js';
 import { changeConfiguration } from '../../../src/process/configuration-change.js';
 import { freePort } from '../../../src/testbed/free-port.js';
-import { gateFolder } from '../../support/gate-module.js';
+import { gateFolder, linkLibrariesWithoutGate } from '../../support/gate-module.js';
 import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
 
@@ -29,6 +29,7 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
   const built = gateFolder(installation);
   if (built === null) return skipLoudly(t, 'the commit gate cannot be built');
   const folder = setupFolder();
+  const libdir = linkLibrariesWithoutGate(installation, join(folder, 'libdir'));
   const hosts = ['n1', 'n2'].map((name) => new SetupHost(folder, name));
   const [n1, n2] = hosts as [SetupHost, SetupHost];
   t.after(async () => {
@@ -40,7 +41,7 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
   const from = `host=127.0.0.1 port=${port} dbname=postgres user=pgkeeper`;
   const init = (...more: readonly string[]) =>
     succeeds(n1.setUp('init', '--host', '127.0.0.1', '--port', port, '--passfile', passfile, ...more));
-  await init('--set', `dynamic_library_path=${lib}:$libdir`);
+  await init('--set', `dynamic_library_path=${lib}:${libdir}`);
   await n1.query('alter system set shared_preload_libraries = auto_explain');
 
   cpSync(built, lib, { recursive: true });

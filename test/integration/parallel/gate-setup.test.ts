@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { ClusterStatus } from '../../../src/cli/cluster/cluster-status.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
-import { gateFolder } from '../../support/gate-module.js';
+import { gateFolder, linkLibrariesWithoutGate } from '../../support/gate-module.js';
 import { withLogs } from '../../support/safety.js';
 import { installation, keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -29,6 +29,7 @@ test('the commit gate from init to uninstall', async (t) => {
   const built = gateFolder(installation);
   if (built === null) return skipLoudly(t, 'the commit gate cannot be built');
   const folder = setupFolder();
+  const libdir = linkLibrariesWithoutGate(installation, join(folder, 'libdir'));
   const hosts = ['n1', 'n2', 'n3'].map((name) => new SetupHost(folder, name));
   const [n1, n2, n3] = hosts as [SetupHost, SetupHost, SetupHost];
   t.after(async () => {
@@ -42,7 +43,7 @@ test('the commit gate from init to uninstall', async (t) => {
       }),
     );
   cpSync(built, join(folder, 'lib'), { recursive: true });
-  const withLibrary = ['--set', `dynamic_library_path=${folder}/lib:$libdir`];
+  const withLibrary = ['--set', `dynamic_library_path=${folder}/lib:${libdir}`];
   const passfile = join(folder, 'secret', 'pgpass');
   const port = String(await freePort('127.0.0.1'));
   const from = `host=127.0.0.1 port=${port} dbname=postgres user=pgkeeper`;
@@ -75,7 +76,7 @@ test('the commit gate from init to uninstall', async (t) => {
     await joining(n2);
     n2.startWorker();
     assert.match(
-      await joining(n3, '--set', `dynamic_library_path=${folder}/none:$libdir`),
+      await joining(n3, '--set', `dynamic_library_path=${folder}/none:${libdir}`),
       /has no commit gate/,
     );
     n3.startWorker();

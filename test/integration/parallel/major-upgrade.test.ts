@@ -4,13 +4,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { grantsFor } from '../../../src/postgres/grants.js';
-import { installationIn, type PostgresInstallation } from '../../../src/process/find-postgres.js';
+import { findPostgres } from '../../../src/process/find-postgres.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { keeperRole, TestCluster, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { auditWrites } from '../../../src/testbed/writer.js';
 import { pgkeeper, program } from '../../support/command-line.js';
-import { packageFolder } from '../../support/extension-files.js';
 import {
   FailoverCluster,
   failoverTimeMs,
@@ -22,13 +21,7 @@ import { skipLoudly } from '../../support/skip.js';
 
 const syncNames = 'ANY 1 (n1, n2, n3)';
 
-/** PostgreSQL 18 is left out, because its initdb turns on checksums and the older ones do not. */
-function newerInstallation(): PostgresInstallation | undefined {
-  return [17, 16, 15]
-    .filter((major) => major > installation.major)
-    .map((major) => installationIn(join(packageFolder, 'build', 'servers', String(major), 'bin')))
-    .find((found) => typeof found !== 'string');
-}
+const newestBin = process.env['PGKEEPER_TEST_NEWEST_BIN'];
 
 async function succeeds(...args: string[]): Promise<string> {
   const { code, out, err } = await pgkeeper(args);
@@ -88,8 +81,8 @@ async function cloneFrom(master: TestNode, { name, server, worker }: TestNode): 
 }
 
 test('a cluster that is upgraded with pg_upgrade keeps its rows and events, and fails over', async (context) => {
-  const newer = newerInstallation();
-  if (newer === undefined) return skipLoudly(context, 'build/servers has no newer PostgreSQL up to 17');
+  const newer = newestBin === undefined ? installation : findPostgres(newestBin);
+  if (newer.major <= installation.major) return skipLoudly(context, 'there is no newer PostgreSQL');
   const old = await FailoverCluster.create({ nodes: 3, syncNames });
   context.after(() => old.remove());
   const { keepaliveTime = '1s', settings = {} } = old.cluster.options;
@@ -109,7 +102,7 @@ test('a cluster that is upgraded with pg_upgrade keeps its rows and events, and 
     await old.cluster.untilSettled('n2');
     await old.untilAllVote('n2');
     const master = await fresh.addServer('n2');
-    await master.server.initialise();
+    await master.server.initialise(newer.major >= 18 ? ['--no-data-checksums'] : []);
     await stopCluster(old);
     await upgrade(old.node('n2'), master);
 

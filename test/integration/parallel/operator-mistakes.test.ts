@@ -9,7 +9,6 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, registryOf, stepsOn } from '../../support/failover-cluster.js';
 import { losePower } from '../../support/guards.js';
-import { everything } from '../../support/part.js';
 import { startKilled } from '../../support/start-killed.js';
 
 describe('changes made without pgkeeper', { concurrency: false }, () => {
@@ -125,11 +124,10 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
 
     await until('the other standby is promoted', () => reasonsOf(whole, wall).includes('promoted'), 20_000);
     // Without the old master, commits wait half a minute for the fresh copy of the only standby to begin.
-    if (!everything) old.worker.start();
     const next = await three.untilTakenOver(old, since);
     assert.equal(next.name, whole.name);
     await three.assertNothingLost(next);
-    if (everything) old.worker.start();
+    old.worker.start();
     await three.cluster.untilSettled(next.name);
   });
 

@@ -20,13 +20,12 @@ import {
   stepsOn,
   syncModes,
 } from '../../support/failover-cluster.js';
-import { everything } from '../../support/part.js';
 import { assertNoneAcknowledged, assertNoneLost, assertSafe } from '../../support/safety.js';
 import { startKilled } from '../../support/start-killed.js';
 
 const hasWaldump = existsSync(join(installation.binDirectory, 'pg_waldump'));
 
-for (const [title, syncNames] of syncModes.slice(0, everything ? 2 : 1)) {
+for (const [title, syncNames] of syncModes) {
   describe(`changes made outside the workers, ${title}`, { concurrency: false }, () => {
     let three: FailoverCluster;
 

@@ -167,13 +167,13 @@ describe('the commands with replicas', { concurrency: false }, () => {
   step('a promoted replica fails the check, and uninstall removes only the replicas', async () => {
     await ends(r1.run(['uninstall', '-D', r1.data]), 0, /remove the replica r1/);
     assert.equal(r1.workerRuns, false);
-    await late.query('select pg_promote()');
+    await late.promote();
     await ends(at(n1, 'check'), 1, /late.*was promoted/s);
     await stopWorker(late);
     await late.crash();
     await ends(late.run(['rejoin', '-D', late.data]), 0, /fresh copy/);
     assert.equal(await delayOf(late), '1h');
-    await late.query('select pg_promote()');
+    await late.promote();
     await ends(late.run(['uninstall', '-D', late.data]), 0, /remove the replica late/);
     const { replicas, nodes } = await statusAt(n1);
     assert.deepEqual([replicas, nodes.length], [[], 2]);

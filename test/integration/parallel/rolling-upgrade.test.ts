@@ -1,6 +1,6 @@
 /**
  * A rolling upgrade of a working cluster: old and new workers together, new workers on old objects, then
- * the upgrade of the objects. Every step includes a failover. The usual run starts from the last release.
+ * the upgrade of the objects. Every step includes a failover.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -12,11 +12,10 @@ import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
-import { everything } from '../../support/part.js';
 import { ReleasedProgram } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
 
-for (const version of everything ? ['0.2.0', '0.1.0'] : ['0.2.0']) {
+for (const version of ['0.3.0', '0.2.0', '0.1.0']) {
   const released = ReleasedProgram.build(version);
   if (released === null) {
     test(`a rolling upgrade from ${version}`, (context) =>

@@ -12,7 +12,6 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, leaseTtlMs, stepsOn } from '../../support/failover-cluster.js';
 import { guardsOf, killGuards } from '../../support/guards.js';
-import { everything } from '../../support/part.js';
 import { RemovableProgram } from '../../support/removable-program.js';
 
 /** Runs `pgkeeper check` on the node, and returns the levels of its findings about the guard. */
@@ -44,10 +43,6 @@ describe('the guard of a master', {
   });
 
   const step = stepsOn(() => three);
-
-  const longStep: typeof step = (...args) => {
-    if (everything) step(...args);
-  };
 
   step('the master and every standby have a guard', async () => {
     await three.untilAllVote('n1');
@@ -124,7 +119,7 @@ describe('the guard of a master', {
     assert.equal(master.worker.decisions(at).filter(({ reason }) => reason === 'server-lost').length, 0);
   });
 
-  longStep(
+  step(
     'if the worker is stopped and stays down, the guard kills the server and another node takes over',
     async () => {
       const old = await three.master();
@@ -209,7 +204,7 @@ describe('the guard of a master', {
     assert.equal(readFileSync(`/proc/${next}/oom_score_adj`, 'utf8').trim(), '123');
   });
 
-  longStep('the guard still kills the server after the pgkeeper program was removed from disk', async () => {
+  step('the guard still kills the server after the pgkeeper program was removed from disk', async () => {
     const old = await three.master();
     await three.untilAllVote(old.name);
     await until('the master has a guard', () => guardsOf(old).length === 1);

@@ -8,11 +8,10 @@ import { serverProcesses } from '../../../src/process/processes.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { FailoverCluster, failoverTimeMs, syncModes } from '../../support/failover-cluster.js';
-import { everything } from '../../support/part.js';
 
 const mount = (...args: readonly string[]) => spawnSync('mount', args).status === 0;
 
-for (const [mode, syncNames] of everything ? syncModes : syncModes.slice(0, 1)) {
+for (const [mode, syncNames] of syncModes) {
   describe(`the master loses its disk, ${mode}`, { concurrency: false }, () => {
     let three: FailoverCluster;
     before(async () => {

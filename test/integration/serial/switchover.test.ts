@@ -16,7 +16,6 @@ import {
   stepsOn,
   syncModes,
 } from '../../support/failover-cluster.js';
-import { everything } from '../../support/part.js';
 import { requestOf, untilFinished } from '../../support/requests.js';
 
 const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
@@ -69,8 +68,6 @@ for (const [title, syncNames] of syncModes) {
         assert.match(kept?.msg ?? '', expected, 'the timelines do not diverge in a clean switchover');
       },
     );
-
-    if (syncNames === '' && !everything) return;
 
     step('if the target hangs while the master stops, the switchover fails and writes resume', async () => {
       const old = await three.master();

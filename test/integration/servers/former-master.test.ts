@@ -22,11 +22,9 @@ import { runShell } from '../../../src/process/run-command.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
-import { everything } from '../../support/part.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
 
 const isRoot = process.getuid?.() === 0;
-const long = { skip: everything ? false : 'with --all' };
 
 /** Runs a script as the server's user, in its data directory. */
 async function shell({ dataDirectory }: TestServer, script: string): Promise<void> {
@@ -111,23 +109,19 @@ describe('the WAL of a former master', { concurrency: false }, () => {
   });
 
   const ends = [
-    ['within a page', insert, {}],
-    ['at a page boundary', fillPage, long],
-    ['at a segment boundary', switchWal, long],
+    ['within a page', insert],
+    ['at a page boundary', fillPage],
+    ['at a segment boundary', switchWal],
   ] as const;
-  for (const [where, write, options] of ends)
-    test(
-      `WAL that ends at the fork, ${where}, needs no rewind, and so no wal_log_hints`,
-      options,
-      async () => {
-        await pair.master.changeSettings({ wal_log_hints: 'off' });
-        await pair.master.restart();
-        await write(pair.master);
-        await pair.failOver();
-        const { detail, lost } = await pair.rejoin();
-        assert.deepEqual({ detail, lost }, { detail: 'nothing to rewind', lost: null });
-      },
-    );
+  for (const [where, write] of ends)
+    test(`WAL that ends at the fork, ${where}, needs no rewind, and so no wal_log_hints`, async () => {
+      await pair.master.changeSettings({ wal_log_hints: 'off' });
+      await pair.master.restart();
+      await write(pair.master);
+      await pair.failOver();
+      const { detail, lost } = await pair.rejoin();
+      assert.deepEqual({ detail, lost }, { detail: 'nothing to rewind', lost: null });
+    });
 });
 
 describe('the files of a former master', { concurrency: false }, () => {
@@ -201,7 +195,7 @@ describe('the files of a former master', { concurrency: false }, () => {
     assertOwnFiles(pair.standby);
   });
 
-  test('logs and keys survive a copy that is made inside the data directory', long, async () => {
+  test('logs and keys survive a copy that is made inside the data directory', async () => {
     const { standby } = pair;
     await standby.stop();
     await shell(standby, 'mv pg_wal ../wal; ln -s ../wal pg_wal');
@@ -278,7 +272,7 @@ describe('a former master whose archive_command fails', { concurrency: false }, 
     );
   });
 
-  test('a hung archive_command is killed, and the next rejoin archives the kept segments', long, async () => {
+  test('a hung archive_command is killed, and the next rejoin archives the kept segments', async () => {
     const old = pair.standby;
     const pending = readdirSync(pendingWalFolder(old)).filter((name) => !name.includes('.'));
     await old.changeSettings({ archive_command: 'sleep 600' });

@@ -4,10 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
-import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { conninfoOf } from '../../../src/cli/connection/connection-options.js';
 import { withSession } from '../../../src/cli/connection/session.js';
@@ -23,12 +22,10 @@ import { environment, pgkeeper, program, startOnTerminal } from '../../support/c
 import { installation } from '../../support/failover-cluster.js';
 import { skipLoudly } from '../../support/skip.js';
 
-const psql =
-  installation.major === 18
-    ? join(installation.binDirectory, 'psql')
-    : fileURLToPath(new URL('../../../servers/18/bin/psql', import.meta.url));
+const psql = join(process.env['PGKEEPER_TEST_NEWEST_BIN'] ?? installation.binDirectory, 'psql');
+const isPsql18 = /\) 18\./.test(String(spawnSync(psql, ['--version']).stdout));
 const hasOpenssl3 = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
-const why = existsSync(psql) && hasOpenssl3 ? null : 'psql 18 or OpenSSL 3 is missing';
+const why = isPsql18 && hasOpenssl3 ? null : 'psql 18 or OpenSSL 3 is missing';
 
 test('psql 18 and openssl are installed', (context) => {
   if (why !== null) skipLoudly(context, why);

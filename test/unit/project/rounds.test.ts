@@ -9,10 +9,15 @@ import { pathToFileURL } from 'node:url';
 import { packageFolder } from '../../support/extension-files.js';
 
 const safety = new URL('../../support/safety.js', import.meta.url).href;
-const rounds = pathToFileURL(join(packageFolder, 'scripts', 'rounds.mjs')).href;
+const [rounds, summary] = ['rounds.mjs', 'summary.mjs'].map(
+  (name) => pathToFileURL(join(packageFolder, 'scripts', 'tests', name)).href,
+);
 
 /** Runs one round. Each of `bodies` is a test file in which `once(error)` throws in the first run only. */
-function runRound(bodies: readonly string[]): { status: number | null; out: string; runs: number[] } {
+function runRound(
+  bodies: readonly string[],
+  timeoutMs = 60_000,
+): { status: number | null; out: string; runs: number[] } {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-rounds-'));
   try {
     const files = bodies.map((body, i) => {
@@ -30,8 +35,10 @@ function runRound(bodies: readonly string[]): { status: number | null; out: stri
     const runner = join(folder, 'runner.mjs');
     writeFileSync(
       runner,
-      `import { finish, round } from ${JSON.stringify(rounds)};
-       await round('round', ${JSON.stringify(files)}, { concurrency: 2, timeoutMs: 60000, secondTry: true });
+      `import { round } from ${JSON.stringify(rounds)};
+       import { finish } from ${JSON.stringify(summary)};
+       const jobs = ${JSON.stringify(files)}.map((file) => ({ title: 'round', file }));
+       await round('round', jobs, { concurrency: 2, timeoutMs: ${timeoutMs}, secondTry: true });
        finish();`,
     );
     // With this variable, node:test takes the runner for a test file and runs nothing.
@@ -49,7 +56,7 @@ test('an ordinary failure is retried and reported, whatever its message', () => 
   const { status, out, runs } = runRound([timeout]);
   assert.deepEqual(runs, [2]);
   assert.equal(status, 0, out);
-  assert.match(out, /failed at first, and passed when run again alone:\n {2}round: slow/);
+  assert.match(out, /failed at first, and needed a second try:\n {2}round: slow/);
 });
 
 test('a safety violation is never retried: without a message, with logs, in a step, in a hook', () => {
@@ -64,4 +71,23 @@ test('a safety violation is never retried: without a message, with logs, in a st
   assert.equal(status, 1, out);
   for (const name of ['bare', 'wrapped', 'step', 'hook'])
     assert.ok(out.includes(`round: ${name} (SAFETY VIOLATION)`), out);
+});
+
+test('a file fails if it crashes or hangs, also after tests that passed', () => {
+  const crashes = runRound([`test('fine', () => {}); test('exits', () => process.exit(3));`]);
+  assert.equal(crashes.status, 1, crashes.out);
+  assert.match(crashes.out, /\nfailed:\n {2}round: ended with code 3/);
+  const hangs = runRound([`test('fine', () => {}); setInterval(() => {}, 1000);`], 2000);
+  assert.equal(hangs.status, 1, hangs.out);
+  assert.match(hangs.out, /\nfailed:\n {2}round: timed out after 2 s/);
+});
+
+test('the summary names the slowest files, and every skipped test and suite with its reason', () => {
+  const { status, out } = runRound([
+    `test('fine', () => {}); test('one', { skip: 'no haproxy' }); describe('all', { skip: 'no root' }, () => {});`,
+  ]);
+  assert.equal(status, 0, out);
+  assert.match(out, /the slowest files:\n +\d+ s {2}round\n/);
+  assert.match(out, /skipped:\n {2}round: one: no haproxy\n {2}round: all: no root\n/);
+  assert.match(out, /^1 passed, 0 failed, 2 skipped$/m);
 });

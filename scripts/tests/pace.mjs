@@ -1,7 +1,7 @@
 // Measures the machine's speed, so that test clusters get a T in which their processes can start.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { root } from './setup.mjs';
+import { root } from '../setup.mjs';
 
 /** The program's start-up time, in ms, on a machine where keepalive_time = 1 s is enough. */
 const usualMs = 125;

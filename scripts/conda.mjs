@@ -1,0 +1,33 @@
+// Installs programs from conda-forge into a folder. This needs no root.
+import { spawnSync } from 'node:child_process';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+/**
+ * Installs `spec`, such as postgresql=18, into `place`, unless an earlier call has. Returns the bin folder.
+ * Returns null if micromamba, mamba and conda are all missing, or if the installation fails.
+ */
+export function condaInstall(spec, place) {
+  const programs = join(place, 'bin');
+  const marker = join(place, 'complete');
+  if (existsSync(marker)) return programs;
+  const installer = ['micromamba', 'mamba', 'conda'].find(
+    (name) => spawnSync(name, ['--version']).status === 0,
+  );
+  if (installer === undefined) return null;
+  rmSync(place, { recursive: true, force: true });
+  console.log(`Installing ${spec} from conda-forge with ${installer} into ${place}`);
+  const source = ['--override-channels', '--channel', 'conda-forge', spec];
+  const { status, stdout, stderr } = spawnSync(
+    installer,
+    ['create', '--yes', '--quiet', '--prefix', place, ...source],
+    { encoding: 'utf8' },
+  );
+  if (status !== 0) {
+    const lastLines = (stderr.trim() || stdout.trim()).split('\n').slice(-5).join('\n');
+    console.log(`!! ${installer} could not install ${spec}: ${lastLines}`);
+    return null;
+  }
+  writeFileSync(marker, '');
+  return programs;
+}

@@ -1,0 +1,58 @@
+// Downloads Debian packages and unpacks them into a folder. This needs no root, and installs nothing: apt gets
+// package lists and a cache of its own, and no script of a package runs.
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+
+function run(program, args, cwd) {
+  const { status, stderr, error } = spawnSync(program, args, { cwd, encoding: 'utf8' });
+  if (status !== 0) throw new Error(error?.message ?? stderr.trim().split('\n').slice(-5).join('\n'));
+}
+
+/**
+ * Unpacks `packages` into `folder`. `withDependencies` adds the packages that they need and that this machine
+ * lacks. Returns false if this machine has no apt, or if it fails.
+ */
+export function unpackDebianPackages(packages, folder, { withDependencies }) {
+  if (spawnSync('apt-get', ['--version']).status !== 0) return false;
+  console.log(`Unpacking Debian's ${packages.join(', ')} into ${folder}`);
+  mkdirSync(folder, { recursive: true });
+  const work = mkdtempSync(join(folder, 'apt-'));
+  const [lists, archives] = ['lists', 'archives'].map((name) => join(work, name));
+  for (const path of [lists, archives]) mkdirSync(join(path, 'partial'), { recursive: true });
+  const settings = [
+    `Dir::State::Lists=${lists}`,
+    `Dir::Cache=${work}`,
+    `Dir::Cache::Archives=${archives}`,
+    'Debug::NoLocking=true',
+    'Acquire::Retries=3',
+  ];
+  const apt = (...args) =>
+    run('apt-get', ['-qq', ...settings.flatMap((one) => ['-o', one]), ...args], archives);
+  try {
+    apt('update');
+    if (withDependencies) apt('install', '--download-only', '--no-install-recommends', ...packages);
+    else apt('download', ...packages);
+    for (const file of readdirSync(archives).filter((name) => name.endsWith('.deb')))
+      run('dpkg-deb', ['--extract', file, folder], archives);
+    return true;
+  } catch (error) {
+    console.log(`!! Could not unpack ${packages.join(', ')}: ${error.message}`);
+    return false;
+  } finally {
+    rmSync(work, { recursive: true, force: true });
+  }
+}
+
+/**
+ * The folder with the headers of Debian's PostgreSQL `major`, or null. If they are not installed, they are
+ * unpacked into `folder`, without the clang and LLVM that their package depends on.
+ */
+export function debianServerHeaders(major, folder) {
+  const installed = `/usr/include/postgresql/${major}/server`;
+  const find = () =>
+    [installed, join(folder, installed)].find((path) => existsSync(join(path, 'postgres.h')));
+  if (find() === undefined)
+    unpackDebianPackages([`postgresql-server-dev-${major}`], folder, { withDependencies: false });
+  return find() ?? null;
+}

@@ -1,0 +1,164 @@
+// Finds the programs that the tests drive. Fetches those that are missing, if that is possible without root.
+import { spawnSync } from 'node:child_process';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
+import { condaInstall } from '../conda.mjs';
+import { debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
+import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
+
+/**
+ * `debian` has the packages that provide the program. They are unpacked if `path` says where the program is in
+ * them. A program that does not run from there comes from `conda`, or must be installed.
+ */
+const forTests = [
+  { name: 'nft', debian: ['nftables'], path: 'usr/sbin/nft' },
+  { name: 'mkfs.xfs', debian: ['xfsprogs'], path: 'sbin/mkfs.xfs' },
+  { name: 'pgbouncer', debian: ['pgbouncer'], path: 'usr/sbin/pgbouncer' },
+  { name: 'haproxy', debian: ['haproxy'], path: 'usr/sbin/haproxy' },
+  { name: 'prometheus', debian: ['prometheus'], path: 'usr/bin/prometheus' },
+  { name: 'promtool', debian: ['prometheus'], path: 'usr/bin/promtool' },
+  { name: 'pgbackrest', debian: ['pgbackrest'], path: 'usr/bin/pgbackrest' },
+  { name: 'patroni', debian: ['patroni', 'python3-etcd'], path: 'usr/bin/patroni' },
+  { name: 'etcd', debian: ['etcd-server'], path: 'usr/bin/etcd' },
+  { name: 'chromium', debian: ['chromium', 'fonts-dejavu-core'], path: 'usr/lib/chromium/chromium' },
+  { name: 'fish', debian: ['fish'], path: 'usr/bin/fish' },
+  { name: 'ip', debian: ['iproute2'], path: 'bin/ip' },
+  { name: 'zsh', debian: ['zsh'], conda: 'zsh' },
+  { name: 'cc', debian: ['gcc', 'libc6-dev'] },
+  { name: 'make', debian: ['make'] },
+  { name: 'perl', debian: ['perl'] },
+  { name: 'man', debian: ['man-db'] },
+  { name: 'openssl', debian: ['openssl'] },
+  { name: 'script', debian: ['bsdutils'] },
+  { name: 'systemd-analyze', debian: ['systemd'] },
+];
+const forFaults = [{ name: 'keepalived', debian: ['keepalived'], path: 'usr/sbin/keepalived' }];
+const forPackages = [
+  { name: 'lintian', debian: ['lintian'] },
+  { name: 'rpmbuild', debian: ['rpm'] },
+  { name: 'debootstrap', debian: ['debootstrap'] },
+  { name: 'systemd-nspawn', debian: ['systemd-container'] },
+];
+
+const isOnPath = ({ name }) => process.env.PATH.split(delimiter).some((path) => existsSync(join(path, name)));
+const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+
+/**
+ * build/, or a temporary folder if the servers' user cannot enter it. Root runs PostgreSQL as another user,
+ * who may have no access to a clone in a folder such as /root.
+ */
+async function folderForPrograms() {
+  const build = join(root, 'build');
+  const owner = (await loadSource('process/default-owner')).ownerOfServers();
+  if (owner === null) return build;
+  const { uid, gid } = owner;
+  if (spawnSync('test', ['-x', build], { uid, gid, cwd: '/' }).status === 0) return build;
+  const folder = mkdtempSync('/var/tmp/pgkeeper-programs-');
+  chmodSync(folder, 0o755);
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  console.log(`The user ${owner.name} cannot enter ${build}, so every run fetches its programs again.`);
+  return folder;
+}
+
+/** A script that runs an unpacked program with the libraries that were unpacked with it. */
+function launcherOf(program, files) {
+  const libraries = ['lib', 'usr/lib']
+    .map((name) => join(files, name))
+    .filter((path) => existsSync(path))
+    .flatMap((path) => [
+      path,
+      ...readdirSync(path)
+        .filter((name) => name.includes('-linux-'))
+        .map((name) => join(path, name)),
+    ]);
+  return `#!/bin/sh
+export LD_LIBRARY_PATH=${quoted(libraries.join(':'))}
+export PYTHONPATH=${quoted(join(files, 'usr/lib/python3/dist-packages'))}
+exec ${quoted(program)} "$@"
+`;
+}
+
+/** Puts a launcher into `bin` for each of the programs that can be fetched. */
+function fetchPrograms(programs, bin) {
+  const files = join(dirname(bin), 'debian');
+  const write = (name, script) => writeFileSync(join(bin, name), script, { mode: 0o755 });
+  mkdirSync(bin, { recursive: true });
+  const fromDebian = programs.filter(({ path }) => path !== undefined);
+  const packages = [...new Set(fromDebian.flatMap(({ debian }) => debian))];
+  if (packages.length > 0 && unpackDebianPackages(packages, files, { withDependencies: true }))
+    for (const { name, path } of fromDebian) {
+      // Newer releases have moved /bin and /sbin below /usr.
+      const program = [join(files, path), join(files, 'usr', path)].find((file) => existsSync(file));
+      if (program !== undefined) write(name, launcherOf(program, files));
+    }
+  for (const { name, conda } of programs) {
+    const folder = conda === undefined ? null : condaInstall(conda, join(dirname(bin), name));
+    if (folder !== null) write(name, `#!/bin/sh\nexec ${quoted(join(folder, name))} "$@"\n`);
+  }
+}
+
+/** Provides the programs of one run, and collects what could not be provided. */
+export class Programs {
+  #folder;
+  #missingPackages = new Set();
+  #missingMajors = [];
+
+  /** Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes. */
+  static async prepare({ withFaults = false, withPackages = false } = {}) {
+    const programs = new Programs();
+    programs.#folder = await folderForPrograms();
+    const bin = join(programs.#folder, 'programs', 'bin');
+    process.env.PATH = [process.env.PATH, '/usr/sbin', '/sbin', bin].join(delimiter);
+    process.env.PGKEEPER_TEST_PROGRAMS = programs.#folder;
+    const needed = [...forTests, ...(withFaults ? forFaults : []), ...(withPackages ? forPackages : [])];
+    const missing = () => needed.filter((one) => !isOnPath(one));
+    fetchPrograms(missing(), bin);
+    programs.#missingPackages = new Set(missing().flatMap(({ debian }) => debian));
+    return programs;
+  }
+
+  /** The system's PostgreSQL, or else one from conda-forge. Returns what `serverIn` does, or null. */
+  async mainServer() {
+    const system = await systemServer();
+    if (system !== null) return this.serverIn(system.binDirectory);
+    // The tests of Debian's layout need the system's PostgreSQL.
+    this.#missingPackages.add('postgresql');
+    return this.condaServer(17);
+  }
+
+  /** Returns what `serverIn` does, or null. */
+  async condaServer(major) {
+    const binDirectory = condaServer(major, this.#folder);
+    if (binDirectory !== null) return this.serverIn(binDirectory);
+    this.#missingMajors.push(major);
+    return null;
+  }
+
+  /** The installation in that folder, with the `environment` in which a test uses it. */
+  async serverIn(binDirectory) {
+    const installation = (await loadSource('process/find-postgres')).findPostgres(binDirectory);
+    const environment = { PGKEEPER_TEST_BIN: binDirectory };
+    if (!binDirectory.startsWith('/usr/lib/postgresql/')) return { ...installation, environment };
+    const headers = debianServerHeaders(installation.major, join(root, 'build', 'headers'));
+    if (headers === null) this.#missingPackages.add(`postgresql-server-dev-${installation.major}`);
+    // extension/Makefile reads SERVER_HEADERS.
+    else environment.SERVER_HEADERS = headers;
+    return { ...installation, environment };
+  }
+
+  /** The lines that say how to get what is missing. Empty if nothing is. */
+  advice() {
+    const [packages, majors] = [[...this.#missingPackages].join(' '), this.#missingMajors.join(', ')];
+    const lines = [];
+    if (majors !== '')
+      lines.push(
+        `Not tested on PostgreSQL ${majors}. That needs micromamba, mamba or conda, and access to conda-forge.`,
+      );
+    if (packages !== '')
+      lines.push(
+        'Some tests lacked a program. On Debian, install the rest as root:',
+        `  apt-get install --no-install-recommends ${packages}`,
+      );
+    return lines;
+  }
+}

@@ -1,0 +1,46 @@
+// Runs test files in rounds, for `npm test` and `npm run faults`.
+import { runFile } from './run-file.mjs';
+import { record } from './summary.mjs';
+
+export const minute = 60_000;
+
+const failuresOf = ({ outcomes }) => outcomes.filter(({ outcome }) => outcome === 'failed');
+
+async function runAndPrint(job, options) {
+  const result = await runFile(job, options);
+  console.log(`\n-- ${job.title} (${Math.round(result.seconds)} s)\n${withoutTotals(result.output)}`);
+  return result;
+}
+
+/** Each file prints its own totals. Only those of the whole run are of interest. */
+function withoutTotals(output) {
+  return output
+    .replace(/^ℹ (tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) [\d.]+\n/gm, '')
+    .trimEnd();
+}
+
+/**
+ * Runs `jobs` in their order, `concurrency` at a time. A job is { title, file, environment }.
+ *
+ * With `secondTry`, a file that fails is run once more, alone, because a machine that stalls for a second can
+ * fail a test of a real cluster. The first failure is still reported. A file with a safety violation is never
+ * retried: a race that loses data may not show a second time.
+ */
+export async function round(title, jobs, { concurrency, secondTry = false, ...options }) {
+  if (jobs.length === 0) return;
+  console.log(`\n== ${title}`);
+  const queue = [...jobs];
+  const retries = [];
+  const work = async () => {
+    for (let job = queue.shift(); job !== undefined; job = queue.shift()) {
+      const result = await runAndPrint(job, options);
+      const failures = failuresOf(result);
+      if (secondTry && failures.length > 0 && !failures.some(({ isUnsafe }) => isUnsafe))
+        retries.push({ job, failures });
+      else record(job, result);
+    }
+  };
+  await Promise.all(Array.from({ length: concurrency }, work));
+  if (retries.length > 0) console.log(`\n== ${title}: retrying the files that failed`);
+  for (const { job, failures } of retries) record(job, await runAndPrint(job, options), failures);
+}

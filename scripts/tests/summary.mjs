@@ -1,0 +1,59 @@
+// Counts the results of a run, and prints its summary.
+
+export const total = { passed: 0, failed: 0, skipped: 0 };
+/** The duration of each run of a file, as { job, seconds }. */
+export const durations = [];
+/** Failures are printed again at the end, because the first report may be thousands of lines earlier. */
+const failures = [];
+const firstFailures = [];
+const skips = [];
+
+/** The start of an error message states the failure. The logs of servers and workers follow. */
+function describeFailure(title, { name, reason, isUnsafe }) {
+  const lines = reason.split('\n').filter((line) => line.trim() !== '');
+  return [
+    `  ${title}: ${name}${isUnsafe ? ' (SAFETY VIOLATION)' : ''}`,
+    ...lines.slice(0, 85).map((line) => `      ${line.trim().slice(0, 300)}`),
+  ].join('\n');
+}
+
+/** Counts the last run of a file. `failedAtFirst` has the failures of its first run, if it needed two. */
+export function record(job, { outcomes, seconds }, failedAtFirst = []) {
+  durations.push({ job, seconds });
+  firstFailures.push(...failedAtFirst.map((failure) => describeFailure(job.title, failure)));
+  for (const test of outcomes) {
+    total[test.outcome] += 1;
+    if (test.outcome === 'failed') failures.push(describeFailure(job.title, test));
+    if (test.outcome === 'skipped') skips.push(`  ${job.title}: ${test.name}: ${test.reason}`);
+  }
+}
+
+/** Counts a failure that is not that of a test. */
+export function recordFailure(text) {
+  total.failed += 1;
+  failures.push(`  ${text}`);
+}
+
+function printSection(heading, lines) {
+  if (lines.length > 0) console.log(`\n${heading}:\n${lines.join('\n')}`);
+}
+
+/** Prints the summary of all rounds, then `advice`, and sets the exit code. */
+export function finish(advice = []) {
+  const slowest = durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10);
+  printSection(
+    'the slowest files',
+    slowest.map(({ job, seconds }) => `${String(Math.round(seconds)).padStart(6)} s  ${job.title}`),
+  );
+  printSection('skipped', skips);
+  printSection('failed at first, and needed a second try', firstFailures);
+  printSection('failed', failures);
+  console.log(`\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.`);
+  console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
+  if (total.passed + total.failed + total.skipped === 0)
+    console.log(
+      'No test ran. PATTERN must be part of the path of a test file, such as "witness". See --help.',
+    );
+  if (advice.length > 0) console.log(`\n${advice.join('\n')}`);
+  process.exitCode = total.failed === 0 && total.passed > 0 ? 0 : 1;
+}

@@ -1,0 +1,59 @@
+// Says which test files run on which installations of PostgreSQL. Every file runs on the main one.
+
+/**
+ * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
+ * and the change of master. They also run on the other versions.
+ */
+const versionFiles = [
+  'parallel/logical-leftovers',
+  'parallel/major-upgrade',
+  'parallel/rejoin',
+  'serial/five-nodes',
+  'serial/logical-slots',
+  'serial/switchover',
+  'servers/assumptions',
+  'servers/gate',
+  'servers/half-rewound',
+  'servers/master-again',
+  'servers/poll',
+  'servers/registry-conninfo',
+  'servers/registry-defaults',
+  'servers/registry-functions',
+  'servers/registry-install',
+  'servers/registry-rights',
+  'servers/registry-settings',
+  'servers/registry-upgrade',
+  'servers/resignation',
+  'servers/schema-drift',
+  'servers/vote-sessions',
+];
+
+/** The versions on which a file has something to test, if not on all. */
+const limits = {
+  // Failover slots.
+  'parallel/logical-leftovers': (major) => major >= 17,
+  // The upgrade goes to the newest version.
+  'parallel/major-upgrade': (major) => major < newestMajor,
+};
+
+/** These files copy data. They also run without pg_rewind and pg_basebackup, where other means are used. */
+const copyingFiles = ['servers/copy-source'];
+const moreCopyingFiles = ['parallel/clone', 'parallel/rejoin', 'serial/switchover'];
+
+/** These files also use the newest version's programs: as the target of an upgrade, and as the reference libpq. */
+const filesWithNewest = ['parallel/major-upgrade', 'servers/libpq'];
+
+export const newestMajor = 18;
+
+const keyOf = ({ name }) => name.replace(/^integration\//, '');
+
+export const otherMajors = (all) => (all ? [18, 17, 16, 15, 14] : [18, 14]);
+
+export const dependsOnVersion = (job) => versionFiles.includes(keyOf(job));
+
+export const appliesTo = (job, major) => limits[keyOf(job)]?.(major) ?? true;
+
+export const copiesData = (job, all) =>
+  [...copyingFiles, ...(all ? moreCopyingFiles : [])].includes(keyOf(job));
+
+export const needsNewest = (job) => filesWithNewest.includes(keyOf(job));
