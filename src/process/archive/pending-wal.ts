@@ -7,7 +7,7 @@
  */
 import { constants } from 'node:fs';
 import { copyFile, open, readdir, rename, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { readControlFile } from '../control-file.js';
 import { findSideFolder, giveToOwner, makeSideFolder } from '../copy/side-folder.js';
 import { writtenSegments } from '../copy/wal-files.js';
@@ -137,8 +137,11 @@ export async function markReported(dataDirectory: string, name: string): Promise
   await rm(join(folder, `${name}.ready`), { force: true });
 }
 
-/** pg_rewind also copies the source's .ready files. The source archives those segments itself. */
+/**
+ * pg_rewind also copies the source's .ready files, among them those of .partial and .backup files. The source
+ * archives these itself. An archive_command that refuses to overwrite a file would block the archiver forever.
+ */
 export async function dropReadyFilesOfSource(dataDirectory: string): Promise<void> {
-  for (const name of namesWith('.ready', await entriesOf(statusFolderOf(dataDirectory))))
-    await markArchived(dataDirectory, name);
+  for (const entry of await entriesOf(statusFolderOf(dataDirectory)))
+    if (entry.endsWith('.ready')) await markArchived(dataDirectory, basename(entry, '.ready'));
 }

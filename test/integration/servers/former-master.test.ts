@@ -270,6 +270,12 @@ describe('a former master whose archive_command fails', { concurrency: false }, 
       readdirSync(pendingWalFolder(old)).filter((name) => !name.includes('.')),
       pending,
     );
+    const readyOn = ({ dataDirectory }: TestServer) =>
+      readdirSync(join(dataDirectory, 'pg_wal', 'archive_status')).filter((name) =>
+        name.endsWith('.partial.ready'),
+      );
+    assert.notDeepEqual(readyOn(pair.master), []);
+    assert.deepEqual(readyOn(old), [], 'only the new master archives its .partial segment');
   });
 
   test('a hung archive_command is killed, and the next rejoin archives the kept segments', async () => {
