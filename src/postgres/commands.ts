@@ -21,7 +21,7 @@ import { CommandError, noRight, type SessionContext } from './session-context.js
 import { release, renew, tryVote } from './votes.js';
 import { waitFor } from './waiting.js';
 import { keepOnWitness } from './witness.js';
-import { isWorkerSessionSql } from './worker-role.js';
+import { isCommandSessionSql, isWorkerSessionSql } from './worker-role.js';
 import { writeEpoch } from './write-epoch.js';
 
 const done: Answer = { kind: 'done' };
@@ -199,12 +199,13 @@ const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
 /**
  * Terminates client sessions. It spares the workers' sessions, and an operator's session that requested the
  * failover or resume. It spares idle sessions on a standby, because they do not block replay and they survive
- * the promotion. Only a superuser can terminate a superuser's session.
+ * the promotion. It also spares pgkeeper's commands there: their statements are short, and they would report
+ * the standby as unreachable while an operator asks why an election is blocked. Only a superuser can terminate a superuser's session.
  */
 async function endSessions(session: SessionContext): Promise<void> {
   await session.client.query(`with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity a
     where backend_type = 'client backend' and pid <> pg_backend_pid() and not ${isWorkerSessionSql}
-      and (state is distinct from 'idle' or not pg_is_in_recovery())
+      and not (pg_is_in_recovery() and (state is not distinct from 'idle' or ${isCommandSessionSql}))
       and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = usesysid
         and (me.rolsuper or not theirs.rolsuper))
       and not exists (select from pg_locks l where l.pid = a.pid and (${isFailoverRequest} or ${isResume}))`);

@@ -11,3 +11,6 @@ export const isWorkerSql = `(pg_get_userbyid(a.usesysid) = current_user or pg_ha
  * too.
  */
 export const isWorkerSessionSql = `(a.application_name ~ '^pgkw? ' and ${isWorkerSql})`;
+
+/** A condition on pg_stat_activity `a`: the session of a command such as `status`, `explain` or `check`. */
+export const isCommandSessionSql = `(a.application_name in ('pgkeeper', 'pgkeeper check') and ${isWorkerSql})`;

@@ -1,5 +1,5 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
-import { isWorkerSessionSql } from '../../postgres/worker-role.js';
+import { isCommandSessionSql, isWorkerSessionSql } from '../../postgres/worker-role.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 
 export interface ForeignSession {
@@ -42,6 +42,7 @@ const sessionsSql = (condition: string): string => `(
   select coalesce(json_agg(json_build_object('pid', a.pid, 'role', r.rolname, 'application', a.application_name,
       'database', a.datname, 'isSuperuser', r.rolsuper,
       'isEndedByElection', coalesce(a.backend_type = 'client backend' and a.application_name !~ '^pgkw? '
+        and not (pg_is_in_recovery() and ${isCommandSessionSql})
         and (me.rolsuper or not r.rolsuper)
         and (pg_has_role(r.oid, 'usage') or pg_has_role('pg_signal_backend', 'usage')), false))
     order by a.xact_start, a.pid), '[]')

@@ -266,6 +266,18 @@ test('a promotion terminates busy clients, but not idle ones or the operator who
   for (const client of [idle, failover, resume]) await client.query('select');
 });
 
+test('an election spares the sessions of commands on a standby, but not those of other roles with their name', async () => {
+  await servers.master.query('create role impostor login');
+  const impostor = await until('the role has replicated', () => servers.get('n2').connect('impostor'));
+  const [status, check, onMaster] = [await clientOf('n2'), await clientOf('n2'), await clientOf('n1')];
+  for (const client of [impostor, status, onMaster])
+    await client.query('set application_name = pgkeeper; begin');
+  await check.query(`set application_name = 'pgkeeper check'; begin`);
+  for (const name of ['n2', 'n1']) await (await sessionTo(name, 'n2')).answer({ kind: 'end-sessions' });
+  for (const client of [impostor, onMaster]) await assert.rejects(client.query('select'));
+  for (const client of [status, check]) await client.query('select');
+});
+
 test('a failover request does not end a pause that is newer than the cluster state the operator saw (I29)', async () => {
   const request = { target: 'n2', acceptLoss: false, timeoutMs: 5000, epoch: 1, pausedVersion: 0 };
   await assert.rejects(requestFailover(await clientOf('n2'), request), /has changed meanwhile/);
