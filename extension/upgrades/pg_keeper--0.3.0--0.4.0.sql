@@ -6,3 +6,19 @@ create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.4.0'::text $$;
+
+create or replace function pgkeeper.receiver_name(receiver_conninfo text) returns text
+language sql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+  select case
+    when receiver_conninfo ~ '(^| )dbname=replication .*fallback_application_name=' then coalesce(
+      regexp_replace(substring(receiver_conninfo from '(?:^| )application_name=(.*)'), ' fallback_application_name=.*$', ''),
+      regexp_replace(substring(receiver_conninfo from '(?:^| )fallback_application_name=(.*)'), ' [a-z_]+=.*$', ''))
+    when receiver_conninfo ~ '^postgres(ql)?://' then substring(receiver_conninfo from '[?&]application_name=([^&]*)')
+    else regexp_replace(coalesce(
+      substring(receiver_conninfo from '(?:^|\s)application_name\s*=\s*''((?:[^''\\]|\\.)*)'''),
+      substring(receiver_conninfo from '(?:^|\s)application_name\s*=\s*((?:[^\s\\]|\\.)+)')), '\\(.)', '\1', 'g')
+  end
+$$;

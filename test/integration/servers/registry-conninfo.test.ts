@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from 'fast-check';
 import type { Finding } from '../../../src/cli/cluster/finding.js';
+import { receiverName } from '../../../src/cli/commands/check/facts.js';
 import { registeredConninfoProblem } from '../../../src/core/formats/conninfo-rules.js';
 import { pollThrough } from '../../../src/postgres/probe.js';
 import { until } from '../../../src/testbed/until.js';
@@ -146,4 +147,25 @@ test('check names the roles that can read a password, until the conninfos have n
   assert.match(found?.text ?? '', /^roles analyst, auditor can read the password in the conninfo of n1 /);
   await sql('update pgkeeper.node_info set conninfo = $1', [servers.master.conninfo()]);
   assert.deepEqual(await findings('password'), []);
+});
+
+test("a WAL receiver's name is read from the conninfo that libpq shows, and from primary_conninfo as written", async () => {
+  await sql(`create role monitor login; grant usage on schema pgkeeper to monitor;
+    grant execute on function pgkeeper.receiver_name to monitor`);
+  const shown = 'user=r dbname=replication host=a port=5432';
+  for (const [conninfo, name] of [
+    [`${shown} application_name=n 2 fallback_application_name=walreceiver sslmode=prefer`, 'n 2'],
+    [`${shown} fallback_application_name=main sslmode=prefer`, 'main'],
+    ['host=a application_name=n2 dbname=postgres', 'n2'],
+    [`application_name='n\\'2 x' host=a fallback_application_name=pgkeeper:2`, "n'2 x"],
+    ['postgresql://a/postgres?application_name=n2', 'n2'],
+    ['host=a', null],
+    [null, null],
+  ] as const) {
+    assert.deepEqual(
+      await servers.master.query('select pgkeeper.receiver_name($1) as name', [conninfo], 'monitor'),
+      [{ name }],
+    );
+    assert.equal(receiverName(conninfo), name);
+  }
 });

@@ -2,7 +2,9 @@
  * Reads what `pgkeeper check` needs from one server, in one short session. The checks themselves start in
  * server.ts and cluster.ts.
  */
+
 import type pg from 'pg';
+import { keywordOf } from '../../../core/formats/conninfo.js';
 import { openClient, queryWithDeadline, targetOf } from '../../../postgres/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../../postgres/file-settings.js';
 import { lostSlot } from '../../../postgres/observation.js';
@@ -258,10 +260,12 @@ export async function conninfoReaders(client: pg.Client): Promise<readonly strin
 
 /**
  * Works like pgkeeper.receiver_name. pg_stat_wal_receiver does not quote values, so each value ends at the
- * next keyword.
+ * next keyword. After a timeline switch it may show primary_conninfo as it was written.
  */
-function receiverName(conninfo: string | null): string | null {
+export function receiverName(conninfo: string | null): string | null {
   if (conninfo === null) return null;
+  if (!/(^| )dbname=replication .*fallback_application_name=/.test(conninfo))
+    return keywordOf(conninfo, 'application_name') ?? null;
   const part = (keyword: string) => new RegExp(`(?:^| )${keyword}=(.*?)(?= [a-z_]+=|$)`).exec(conninfo)?.[1];
   return part('application_name') ?? part('fallback_application_name') ?? null;
 }
