@@ -71,7 +71,7 @@ export class SettingsUpkeep {
   }
 
   start(): void {
-    this.#timer = setTimeout(() => void this.#tick(), performance.now() < this.#busyUntil ? busyMs : idleMs);
+    this.#schedule(idleMs);
   }
 
   stop(): void {
@@ -79,16 +79,22 @@ export class SettingsUpkeep {
     this.#timer = null;
   }
 
+  #schedule(delayMs: number): void {
+    this.#timer = setTimeout(() => void this.#tick(), delayMs);
+  }
+
   async #tick(): Promise<void> {
     const { mayRun, withSession, logger } = this.#options;
-    if (mayRun() && performance.now() >= this.#lookForTablesAt)
-      await withSession((client) =>
-        this.#run(client).catch((error: unknown) => {
-          this.#hasTables = false;
-          logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
-        }),
-      );
-    if (this.#timer !== null) this.start();
+    const work = (client: pg.Client): Promise<void> =>
+      this.#run(client).catch((error: unknown) => {
+        this.#hasTables = false;
+        logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
+      });
+    const running = mayRun() && performance.now() >= this.#lookForTablesAt ? withSession(work) : undefined;
+    await running;
+    if (this.#timer === null) return;
+    // Try again soon if the session is busy. A job with the same period would have it every time.
+    this.#schedule(running === null || performance.now() < this.#busyUntil ? busyMs : idleMs);
   }
 
   async #run(client: pg.Client): Promise<void> {
