@@ -41,18 +41,21 @@ interface Seen {
 }
 
 export function decideReplica(k: Keeper, turn: Turn, role: ReplicaRole): void {
-  const own = ownLink(k);
+  const local = ownLink(k);
   if (!isReplica(k)) {
     releaseVotes(k, turn);
+    // Poll the local server again, because the new cluster state may have come from another server. A master
+    // whose last poll does not show it as a voter would be fenced.
+    local.obsAt = Number.NEGATIVE_INFINITY;
     k.role = { kind: 'starting' };
     return;
   }
   watchVoters(k, turn);
-  const ours = own.obs;
+  const ours = local.obs;
   // An operator promotes a replica to rescue data from it. Fencing or rewinding it would destroy them.
   if (ours?.inRecovery === false) return show(k, turn, role, 'promoted');
-  if (isGone(own)) return enterDown(k, turn, false);
-  if (ours === null || !seenSince(own, own.openedAt)) return;
+  if (isGone(local)) return enterDown(k, turn, false);
+  if (ours === null || !seenSince(local, local.openedAt)) return;
   if (role.shown === 'promoted') role.shown = 'waiting';
   const master = livingMaster(k);
   const isChanging = master?.obs != null && follow(k, turn, { role, master, theirs: master.obs, ours });
@@ -62,10 +65,10 @@ export function decideReplica(k: Keeper, turn: Turn, role: ReplicaRole): void {
     if (role.shown !== 'diverged') role.shown = isStreaming(ours) ? 'streaming' : 'waiting';
   }
   if (isChanging || k.role !== role) return;
-  if (own.vote !== null) releaseVotes(k, turn);
+  if (local.vote !== null) releaseVotes(k, turn);
   // With the short retry interval, a replica would ask a dead source a hundred times a second.
   if (ours.retryOverride && due(k, turn, role.leftAt + pointAgainMs)) {
-    if (send(k, turn, own, { kind: 'reset-retry' })) own.obsAt = Number.NEGATIVE_INFINITY;
+    if (send(k, turn, local, { kind: 'reset-retry' })) local.obsAt = Number.NEGATIVE_INFINITY;
   }
 }
 

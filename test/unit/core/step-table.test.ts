@@ -1,14 +1,18 @@
 /** Sends every event to every role. Nothing may throw, spin, or become master without a lease. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { startElection } from '../../../src/core/election/election-round.js';
 import { newMaster } from '../../../src/core/election/new-master.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { hasLease, leaseUntil } from '../../../src/core/lease/lease.js';
+import { ownLink } from '../../../src/core/links/links.js';
+import { newTurn } from '../../../src/core/links/turn.js';
 import type { KeeperEvent } from '../../../src/core/model/events.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import type { Keeper } from '../../../src/core/model/state.js';
 import { failoverTimeMs, type Observation, type Registry } from '../../../src/core/model/types.js';
 import { enterStandby } from '../../../src/core/own-server/own-server.js';
+import { decideStarting } from '../../../src/core/roles/starting.js';
 import { step } from '../../../src/core/step.js';
 import { poll, settingsOfN1 } from '../../support/core-state.js';
 
@@ -60,6 +64,12 @@ function keeperIn(put: (k: Keeper) => void, master = 'n2', inRecovery = true): K
     },
     3,
   );
+  // The first poll names the registry's database, and the local session is opened again there.
+  Object.assign(ownLink(k), {
+    session: 'open',
+    obs: observation(inRecovery, registry(master)),
+    obsAt: k.now,
+  });
   put(k);
   return k;
 }
@@ -71,7 +81,19 @@ const roles: Readonly<Record<string, () => Keeper>> = {
       k.role = { kind: 'idle' };
     }),
   standby: () => keeperIn((k) => enterStandby(k, k.now)),
-  'electing, a claim': () => keeperIn(() => undefined, 'n1', false),
+  'electing, a claim': () => keeperIn((k) => decideStarting(k, newTurn()), 'n1', false),
+  'electing, a failover': () => keeperIn((k) => startElection(k, newTurn(), 'failover', null, k.now)),
+  replica: () =>
+    keeperIn((k) => {
+      const replicas = [{ name: 'n1', conninfo: 'host=n1', seqno: 0, upstream: null }];
+      const others = voters.slice(1);
+      k.registry = {
+        ...registry('n2'),
+        voters: others,
+        nodes: others.map((node) => ({ ...node, replicas })),
+      };
+      decideStarting(k, newTurn());
+    }),
   master: () =>
     keeperIn(
       (k) => {
@@ -154,6 +176,7 @@ describe('every role and every event', () => {
     test(name, () => {
       for (const event of events) {
         const k = make();
+        assert.equal(k.role.kind, name.split(',')[0]);
         const wasMaster = k.role.kind === 'master';
         let turn = step(k, event, k.now + 1);
         assert.ok(turn.wakeAt > k.now, `${event.kind}: the next wake-up is in the future`);
