@@ -33,16 +33,12 @@ test('a cluster without faults keeps its master when keepalive_count is 1', () =
 });
 
 test('L2 is reported when a worker gives up on its master server too early', async () => {
-  const { workerClass, remove } = await mutatedCore(
+  const workerClass = await mutatedCore(
     one(
       'core/roles/master.js',
       'if (k.now - m.ownAliveAt >= failoverTimeMs(k.settings) && !isLeftAlone(k))',
       'if (k.now - m.ownAliveAt >= k.settings.keepaliveTimeMs)',
     ),
   );
-  try {
-    assert.equal(runHarmless(1, workerClass).violation?.rule, 'L2');
-  } finally {
-    remove();
-  }
+  assert.equal(runHarmless(1, workerClass).violation?.rule, 'L2');
 });

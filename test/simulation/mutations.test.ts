@@ -62,18 +62,14 @@ for (const [i, mutation] of mutations.entries()) {
   // Each mutation loads its own copy of the core, so a quick run takes only every third one.
   const skip = quick && i % 3 !== 0 && 'not in a quick run';
   test(`mutation is detected: ${mutation.name}`, { skip }, async (context) => {
-    const { workerClass, remove } = await mutatedCore(replacementsOf(mutation));
-    try {
-      const seen =
-        mutation.scenario === undefined
-          ? search(mutation, workerClass, context)
-          : runScenario(mutation, workerClass);
-      assert.ok(
-        mutation.caughtBy.includes(seen.at(-1) ?? ''),
-        `expected one of ${mutation.caughtBy.join(', ')}, saw ${[...new Set(seen)].join(', ')}`,
-      );
-    } finally {
-      remove();
-    }
+    const workerClass = await mutatedCore(replacementsOf(mutation));
+    const seen =
+      mutation.scenario === undefined
+        ? search(mutation, workerClass, context)
+        : runScenario(mutation, workerClass);
+    assert.ok(
+      mutation.caughtBy.includes(seen.at(-1) ?? ''),
+      `expected one of ${mutation.caughtBy.join(', ')}, saw ${[...new Set(seen)].join(', ')}`,
+    );
   });
 }

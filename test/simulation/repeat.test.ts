@@ -36,21 +36,17 @@ test('shrinking finds the smallest set that still fails', () => {
 
 test('a run that breaks a rule is shrunk to one that breaks the same rule with fewer faults', async () => {
   const mutation = mutationNamed('the majority is one vote too small');
-  const mutated = await mutatedCore(replacementsOf(mutation));
-  try {
-    for (const seed of [...(mutation.seeds ?? []), ...Array.from({ length: 60 }, (_, i) => i + 1)]) {
-      const options = { ...optionsFor(mutation, seed), workerClass: mutated.workerClass };
-      const original = run({ ...options, stopAtFirst: true });
-      const rule = original.violations[0]?.rule;
-      if (rule === undefined) continue;
-      const smaller = shrink(options, rule);
-      assert.ok(smaller.only.length < original.faults.length);
-      const { violations } = run({ ...options, ...smaller, stopAtFirst: true });
-      assert.ok(violations.some((found) => found.rule === rule));
-      return;
-    }
-    assert.fail('no seed broke a rule');
-  } finally {
-    mutated.remove();
+  const workerClass = await mutatedCore(replacementsOf(mutation));
+  for (const seed of [...(mutation.seeds ?? []), ...Array.from({ length: 60 }, (_, i) => i + 1)]) {
+    const options = { ...optionsFor(mutation, seed), workerClass };
+    const original = run({ ...options, stopAtFirst: true });
+    const rule = original.violations[0]?.rule;
+    if (rule === undefined) continue;
+    const smaller = shrink(options, rule);
+    assert.ok(smaller.only.length < original.faults.length);
+    const { violations } = run({ ...options, ...smaller, stopAtFirst: true });
+    assert.ok(violations.some((found) => found.rule === rule));
+    return;
   }
+  assert.fail('no seed broke a rule');
 });

@@ -21,14 +21,8 @@ test('clusters with replicas end without a violation', () => {
 });
 
 test('the runs expose a replica that connects to every node', async () => {
-  const { workerClass, remove } = await mutatedCore(
-    one('core/links/links.js', 'if (!isReplica(k))', 'if (true)'),
-  );
-  try {
-    assert.ok(seeds.some((seed) => firstViolation(seed, workerClass)?.rule === 'R3'));
-  } finally {
-    remove();
-  }
+  const workerClass = await mutatedCore(one('core/links/links.js', 'if (!isReplica(k))', 'if (true)'));
+  assert.ok(seeds.some((seed) => firstViolation(seed, workerClass)?.rule === 'R3'));
 });
 
 /** Three nodes and two replicas, 30 s after their start. */
@@ -99,10 +93,6 @@ function sourcesAfterLoss(workerClass: WorkerClass) {
 
 test('replicas find the new master while the old one stays away, but only by asking other servers', async () => {
   assert.deepEqual(sourcesAfterLoss(Worker), [true, true]);
-  const { workerClass, remove } = await mutatedCore(one('core/step.js', 'searchMaster(k, turn);', ''));
-  try {
-    assert.deepEqual(sourcesAfterLoss(workerClass), [false, false]);
-  } finally {
-    remove();
-  }
+  const workerClass = await mutatedCore(one('core/step.js', 'searchMaster(k, turn);', ''));
+  assert.deepEqual(sourcesAfterLoss(workerClass), [false, false]);
 });

@@ -13,18 +13,14 @@ for (const scenario of quick ? [] : allScenarios) {
   if (scenario.without === undefined) continue;
   const { rule, replacements, inModel, shows } = scenario.without;
   test(`without its rule: ${scenario.name}`, async () => {
-    const { workerClass, remove } = await mutatedCore(replacements);
-    try {
-      const outcomes: string[] = [];
-      // Lucky timing can hide the missing rule on some seeds, but not on all.
-      for (const seed of seeds) {
-        const { failure, missed } = perform(scenario, seed, workerClass, false, inModel);
-        outcomes.push(...[missed, failure].filter((one) => one !== null));
-        if (outcomes.some((one) => shows.test(one))) return;
-      }
-      assert.fail(`without "${rule}": ${outcomes.join(' | ') || 'nothing went wrong'}`);
-    } finally {
-      remove();
+    const workerClass = await mutatedCore(replacements);
+    const outcomes: string[] = [];
+    // Lucky timing can hide the missing rule on some seeds, but not on all.
+    for (const seed of seeds) {
+      const { failure, missed } = perform(scenario, seed, workerClass, false, inModel);
+      outcomes.push(...[missed, failure].filter((one) => one !== null));
+      if (outcomes.some((one) => shows.test(one))) return;
     }
+    assert.fail(`without "${rule}": ${outcomes.join(' | ') || 'nothing went wrong'}`);
   });
 }

@@ -7,7 +7,7 @@ import { everything, quick } from '../support/part.js';
 import { allScenarios } from './scenarios/all-scenarios.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
-/** Without --all, a scenario stops once its script has unfolded on enough seeds. */
+/** Unless all seeds are run, a scenario stops once its script has unfolded on enough seeds. */
 const triedSeeds = everything ? seeds : seeds.slice(0, 5);
 const enoughSeeds = quick ? 1 : everything ? seeds.length : 2;
 /** On this many seeds another node may act sooner than the script expects. Only the end state is checked then. */

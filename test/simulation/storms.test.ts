@@ -24,13 +24,9 @@ test('storms end without a violation', () => {
 test('storms expose an election that ignores the cluster states of witnesses and the WAL of nodes', {
   skip: quick && 'not in a quick run',
 }, async () => {
-  const { workerClass, remove } = await mutatedCore([
+  const workerClass = await mutatedCore([
     ...one('core/election/freeze.js', 'return best?.link ?? null;', 'return null;'),
     ...one('core/lease/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
   ]);
-  try {
-    assert.ok(seeds.some((seed) => /^S[123]$/.test(firstViolation(seed, workerClass)?.rule ?? '')));
-  } finally {
-    remove();
-  }
+  assert.ok(seeds.some((seed) => /^S[123]$/.test(firstViolation(seed, workerClass)?.rule ?? '')));
 });

@@ -1,11 +1,12 @@
 /**
- * Builds a mutated core. It copies the compiled files to a temporary folder and replaces texts that must each
- * occur exactly once. Production code therefore needs no switches for mutations.
+ * Builds a mutated core. It bundles the compiled files in memory, and replaces texts that must each occur
+ * exactly once. Production code therefore needs no switches for mutations.
  */
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
+import { runInThisContext } from 'node:vm';
+import { build, type Plugin } from 'esbuild';
 import type { WorkerClass } from '../model/host.js';
 
 export interface Replacement {
@@ -17,35 +18,41 @@ export interface Replacement {
 
 const compiled = fileURLToPath(new URL('../../../src/', import.meta.url));
 
-export interface MutatedCore {
-  readonly workerClass: WorkerClass;
-  remove(): void;
+/** The new text of each changed file, by its path. */
+function mutatedFiles(replacements: readonly Replacement[]): ReadonlyMap<string, string> {
+  const texts = new Map<string, string>();
+  for (const { file, find, replace } of replacements) {
+    const path = join(compiled, file);
+    const parts = (texts.get(path) ?? readFileSync(path, 'utf8')).split(find);
+    if (parts.length !== 2)
+      throw new Error(
+        `the text to mutate must occur once in ${file}, but occurs ${parts.length - 1} times: ${find}`,
+      );
+    texts.set(path, parts.join(replace));
+  }
+  return texts;
 }
 
-export async function mutatedCore(replacements: readonly Replacement[]): Promise<MutatedCore> {
-  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-mutation-'));
-  const remove = () => rmSync(folder, { recursive: true, force: true });
-  try {
-    for (const part of ['core', 'text', 'worker'])
-      cpSync(join(compiled, part), join(folder, part), { recursive: true });
-    writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-    for (const { file, find, replace } of replacements) {
-      const path = join(folder, file);
-      const text = readFileSync(path, 'utf8');
-      const found = text.split(find).length - 1;
-      if (found !== 1)
-        throw new Error(`the text to mutate must occur once in ${file}, but occurs ${found} times: ${find}`);
-      writeFileSync(
-        path,
-        text.replace(find, () => replace),
-      );
-    }
-    const module = (await import(pathToFileURL(join(folder, 'worker', 'worker.js')).href)) as {
-      Worker: WorkerClass;
-    };
-    return { workerClass: module.Worker, remove };
-  } catch (error) {
-    remove();
-    throw error;
-  }
+/** Returns the Worker class of the mutated core. */
+export async function mutatedCore(replacements: readonly Replacement[]): Promise<WorkerClass> {
+  const mutate: Plugin = {
+    name: 'mutate',
+    setup: ({ onLoad }) => {
+      for (const [path, contents] of mutatedFiles(replacements))
+        onLoad({ filter: new RegExp(`^${path.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')}$`) }, () => ({
+          contents,
+        }));
+    },
+  };
+  const { outputFiles } = await build({
+    entryPoints: [join(compiled, 'worker', 'worker.js')],
+    bundle: true,
+    write: false,
+    format: 'iife',
+    globalName: 'core',
+    logLevel: 'silent',
+    plugins: [mutate],
+  });
+  const source = `(() => { 'use strict'; ${outputFiles[0]?.text} return core.Worker; })()`;
+  return runInThisContext(source, { filename: 'mutated-core.js' }) as WorkerClass;
 }

@@ -20,14 +20,13 @@ export interface Variant {
 
 export interface Prepared {
   optionsOf(seed: number): RunOptions;
-  remove(): void;
 }
 
 export async function prepare({ mutation, like, storms, replicas }: Variant): Promise<Prepared> {
   const model = mutation ?? like;
   const found = model === null ? null : mutationNamed(model);
   const mutated = mutation === null || found === null ? null : await mutatedCore(replacementsOf(found));
-  const workerClass = mutated?.workerClass ?? Worker;
+  const workerClass = mutated ?? Worker;
   return {
     optionsOf: (seed) => ({
       ...(storms ? underStorms(seed) : found === null ? { seed } : optionsFor(found, seed)),
@@ -35,7 +34,6 @@ export async function prepare({ mutation, like, storms, replicas }: Variant): Pr
       ...(mutation === null || found?.inModel === undefined ? {} : { prepare: found.inModel }),
       workerClass,
     }),
-    remove: () => mutated?.remove(),
   };
 }
 

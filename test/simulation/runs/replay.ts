@@ -22,25 +22,21 @@ function numbers(text: string): readonly number[] {
 /** Returns true if a rule was broken. */
 export async function replay(request: ReplayOptions): Promise<boolean> {
   const prepared = await prepare(request.variant);
-  try {
-    const options: RunOptions = {
-      ...prepared.optionsOf(request.seed),
-      ...(request.only === null ? {} : { only: numbers(request.only) }),
-      ...(request.operations === null ? {} : { onlyOperations: numbers(request.operations) }),
-    };
-    const result = run({ ...options, recording: true });
-    const [first] = result.violations;
-    if (!request.shrink || first === undefined) {
-      print(result, options);
-      return first !== undefined;
-    }
-    const smaller = shrink(options, first.rule);
-    print(run({ ...options, ...smaller, recording: true, stopAtFirst: true }), { ...options, ...smaller });
-    console.log(`\n${replayLine(request.seed, request.variant, smaller.only, smaller.onlyOperations)}`);
-    return true;
-  } finally {
-    prepared.remove();
+  const options: RunOptions = {
+    ...prepared.optionsOf(request.seed),
+    ...(request.only === null ? {} : { only: numbers(request.only) }),
+    ...(request.operations === null ? {} : { onlyOperations: numbers(request.operations) }),
+  };
+  const result = run({ ...options, recording: true });
+  const [first] = result.violations;
+  if (!request.shrink || first === undefined) {
+    print(result, options);
+    return first !== undefined;
   }
+  const smaller = shrink(options, first.rule);
+  print(run({ ...options, ...smaller, recording: true, stopAtFirst: true }), { ...options, ...smaller });
+  console.log(`\n${replayLine(request.seed, request.variant, smaller.only, smaller.onlyOperations)}`);
+  return true;
 }
 
 function print(result: RunResult, { only, onlyOperations }: RunOptions): void {

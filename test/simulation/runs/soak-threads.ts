@@ -117,5 +117,4 @@ export async function soakThread(port: MessagePort | null, task: ThreadTask): Pr
     await null;
   }
   report();
-  prepared.remove();
 }
