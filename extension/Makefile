@@ -30,9 +30,9 @@ endif
 SERVER_HEADERS ?= $(shell $(PG_CONFIG) --includedir-server)
 ifeq ($(shell command -v $(GATE_CC)),)
 LEFT_OUT = there is no C compiler (Debian: package gcc)
-else ifeq ($(wildcard $(SERVER_HEADERS)/postgres.h),)
+else ifeq ($(shell test -f '$(SERVER_HEADERS)/postgres.h' && echo found),)
 LEFT_OUT = the server's headers are missing (Debian: package postgresql-server-dev-NN)
-else ifneq ($(shell $(GATE_CC) -I. -I$(SERVER_HEADERS) $(shell $(PG_CONFIG) --cppflags) -fsyntax-only -x c $(SERVER_HEADERS)/postgres.h 2>/dev/null && echo usable),usable)
+else ifneq ($(shell $(GATE_CC) -I. -I'$(SERVER_HEADERS)' $(shell $(PG_CONFIG) --cppflags) -fsyntax-only -x c '$(SERVER_HEADERS)/postgres.h' 2>/dev/null && echo usable),usable)
 LEFT_OUT = $(GATE_CC) cannot compile the server's postgres.h (give CC= the compiler that built PostgreSQL)
 endif
 
@@ -40,7 +40,7 @@ ifdef LEFT_OUT
 $(info Leaving out the commit gate, pg_keeper.so: $(LEFT_OUT). pgkeeper works without it, unless shared_preload_libraries names it.)
 else
 MODULE_big = pg_keeper
-PG_CPPFLAGS = -I$(SERVER_HEADERS)
+PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
 OBJS       = src/commit.o src/gate.o src/mark.o src/pg_keeper.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
 # The module has nothing that the JIT could inline, so it does not need clang.

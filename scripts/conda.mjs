@@ -1,6 +1,6 @@
 // Installs programs from conda-forge into a folder. This needs no root.
 import { spawnSync } from 'node:child_process';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
@@ -10,7 +10,8 @@ import { join } from 'node:path';
 export function condaInstall(spec, place) {
   const programs = join(place, 'bin');
   const marker = join(place, 'complete');
-  if (existsSync(marker)) return programs;
+  // An installation does not survive a move of its folder.
+  if (existsSync(marker) && readFileSync(marker, 'utf8') === place) return programs;
   const installer = ['micromamba', 'mamba', 'conda'].find(
     (name) => spawnSync(name, ['--version']).status === 0,
   );
@@ -28,6 +29,6 @@ export function condaInstall(spec, place) {
     console.log(`!! ${installer} could not install ${spec}: ${lastLines}`);
     return null;
   }
-  writeFileSync(marker, '');
+  writeFileSync(marker, place);
   return programs;
 }

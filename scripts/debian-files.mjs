@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { root } from './setup.mjs';
 
 function run(program, args, cwd) {
   const { status, stderr, error } = spawnSync(program, args, { cwd, encoding: 'utf8' });
@@ -46,9 +47,10 @@ export function unpackDebianPackages(packages, folder, { withDependencies }) {
 
 /**
  * The folder with the headers of Debian's PostgreSQL `major`, or null. If they are not installed, they are
- * unpacked into `folder`, without the clang and LLVM that their package depends on.
+ * unpacked into build/, without the clang and LLVM that their package depends on.
  */
-export function debianServerHeaders(major, folder) {
+export function debianServerHeaders(major) {
+  const folder = join(root, 'build', 'headers');
   const installed = `/usr/include/postgresql/${major}/server`;
   const find = () =>
     [installed, join(folder, installed)].find((path) => existsSync(join(path, 'postgres.h')));

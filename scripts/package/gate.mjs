@@ -1,16 +1,22 @@
-// Builds the commit gate for each of Debian's PostgreSQL versions whose headers are on this machine.
+// Builds the commit gate for each of Debian's PostgreSQL versions that is installed on this machine.
+import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { debianServerHeaders } from '../debian-files.mjs';
 import { copy, output, write } from './files.mjs';
 import { postgresMajors } from './project.mjs';
 
-/** Returns null if the Makefile leaves the module out. */
+/** Returns null if this machine lacks that version, or if the Makefile leaves the module out. */
 function buildGate(source, major) {
+  const programs = `/usr/lib/postgresql/${major}/bin`;
+  const isInstalled = [`${programs}/postgres`, `/usr/include/postgresql/${major}/server`].some(existsSync);
+  const headers = isInstalled ? debianServerHeaders(major) : null;
+  if (headers === null || spawnSync('make', ['--version']).status !== 0) return null;
   const work = mkdtempSync(join(tmpdir(), 'pgkeeper-gate-'));
   try {
     copy(source, work);
-    output('make', ['-C', work, `PG_CONFIG=/usr/lib/postgresql/${major}/bin/pg_config`]);
+    output('make', ['-C', work, `PG_CONFIG=${programs}/pg_config`, `SERVER_HEADERS=${headers}`]);
     const library = join(work, 'pg_keeper.so');
     if (!existsSync(library)) return null;
     output('strip', ['--strip-unneeded', '--remove-section=.comment', library]);
@@ -24,7 +30,6 @@ function buildGate(source, major) {
 export function installGates(tree) {
   const built = { majors: [], glibc: [] };
   for (const major of postgresMajors) {
-    if (!existsSync(`/usr/include/postgresql/${major}/server/postgres.h`)) continue;
     const library = buildGate(join(tree, 'usr/lib/pgkeeper/extension'), major);
     if (library === null) continue;
     write(join(tree, `usr/lib/postgresql/${major}/lib/pg_keeper.so`), library);
@@ -34,7 +39,7 @@ export function installGates(tree) {
   console.log(
     built.majors.length > 0
       ? `The .deb has the commit gate for PostgreSQL ${built.majors.join(', ')}`
-      : 'The .deb has no commit gate: that needs make, gcc and postgresql-server-dev-NN',
+      : 'The .deb has no commit gate: that needs make, gcc, and postgresql-NN or postgresql-server-dev-NN',
   );
   return built;
 }

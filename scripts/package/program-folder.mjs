@@ -1,6 +1,6 @@
 // Assembles the folder that every package contains: the program, its runtime, its libraries and its files.
 import { readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { root } from '../setup.mjs';
 import { copy, output, write } from './files.mjs';
 import { licenceOf, productionLibraries, runtimeFilesOf } from './libraries.mjs';
@@ -28,7 +28,7 @@ function thirdPartyLicences(runtime, libraries) {
   return [
     'pgkeeper is distributed with the following software. Each part has its own licence.\n',
     ...libraries.map((one) => section(`${one.name} ${one.version} (${one.license})`, licenceOf(one))),
-    section(`Node.js ${runtime.version}`, readFileSync(runtime.licence, 'utf8')),
+    ...runtime.licences.map(({ title, text }) => section(title, text)),
   ].join('\n');
 }
 
@@ -47,6 +47,7 @@ export function writeProgramFolder(folder, runtime) {
     write(join(folder, name), readFileSync(join(root, name)));
   write(join(folder, 'THIRD-PARTY-LICENSES'), thirdPartyLicences(runtime, libraries));
   copy(runtime.executable, join(folder, 'runtime', 'node'));
+  for (const library of runtime.libraries) copy(library, join(folder, 'lib', basename(library)));
   const command = join(folder, 'bin', 'pgkeeper');
   write(command, template('launcher'), 0o755);
   for (const [shell, name] of Object.entries(completionFiles))

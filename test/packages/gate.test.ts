@@ -5,13 +5,14 @@ import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { packageFolder } from '../support/extension-files.js';
 import { attempt, buildPackage, scratchFolder, succeed } from '../support/packaging.js';
+import { installation } from '../support/registry-servers.js';
 import { skipLoudly } from '../support/skip.js';
 
-const major = [14, 15, 16, 17, 18].find((one) =>
-  existsSync(`/usr/include/postgresql/${one}/server/postgres.h`),
-);
-const pgConfig = `/usr/lib/postgresql/${major}/bin/pg_config`;
-const noHeaders = 'no package postgresql-server-dev-NN is installed';
+const { major, binDirectory } = installation;
+const pgConfig = join(binDirectory, 'pg_config');
+const headers = process.env['SERVER_HEADERS'] ?? `/usr/include/postgresql/${major}/server`;
+const hasHeaders = binDirectory.startsWith('/usr/lib/postgresql/') && existsSync(join(headers, 'postgres.h'));
+const noHeaders = "it needs Debian's PostgreSQL and its headers";
 
 function install(...options: readonly string[]): {
   readonly text: string;
@@ -20,7 +21,17 @@ function install(...options: readonly string[]): {
   const folder = scratchFolder();
   const [source, root] = [join(folder, 'extension'), join(folder, 'root')];
   cpSync(join(packageFolder, 'extension'), source, { recursive: true });
-  const text = succeed('make', ['-C', source, 'USE_PGXS=1', 'install', `DESTDIR=${root}`, ...options]);
+  const text = succeed('env', [
+    '-u',
+    'SERVER_HEADERS',
+    'make',
+    '-C',
+    source,
+    'USE_PGXS=1',
+    'install',
+    `DESTDIR=${root}`,
+    ...options,
+  ]);
   return {
     text,
     files: readdirSync(root, { recursive: true, encoding: 'utf8' }).map((path) => basename(path)),
@@ -28,8 +39,8 @@ function install(...options: readonly string[]): {
 }
 
 test('make installs both halves, or the SQL half and says why', (t) => {
-  if (major === undefined) return skipLoudly(t, noHeaders);
-  const both = install(`PG_CONFIG=${pgConfig}`);
+  if (!hasHeaders) return skipLoudly(t, noHeaders);
+  const both = install(`PG_CONFIG=${pgConfig}`, `SERVER_HEADERS=${headers}`);
   assert.ok(both.files.includes('pg_keeper.so'), both.text);
   const headless = join(scratchFolder(), 'pg_config');
   const script = `#!/bin/sh\n[ "$1" = --includedir-server ] && echo /nowhere || exec ${pgConfig} "$@"\n`;
@@ -46,7 +57,7 @@ test('make installs both halves, or the SQL half and says why', (t) => {
 });
 
 test('the .deb has the module, and refuses its removal while a configuration names it', (t) => {
-  if (major === undefined) return skipLoudly(t, noHeaders);
+  if (!hasHeaders) return skipLoudly(t, noHeaders);
   const folder = scratchFolder();
   const deb = buildPackage('deb', folder);
   const built = succeed('dpkg-deb', ['-c', deb]).match(/\S+\.s?o$/gm);

@@ -1,6 +1,7 @@
 /** The tarball runs wherever it is unpacked, and the .rpm has the layout and the scripts of the .deb. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { programVersion } from '../../src/cli/terminal/version.js';
@@ -32,6 +33,17 @@ test('the tarball', async (t) => {
     for (const [name, wanted] of Object.entries(dependencies))
       assert.ok(licences.includes(`\n${name} ${wanted} (`), name);
     assert.match(licences, /^Node\.js is licensed/m);
+  });
+
+  await t.test('has a supported Node.js, which refers to no folder of the build', (t) => {
+    if (!['micromamba', 'mamba', 'conda'].some(isInstalled)) return skipLoudly(t, 'conda is not installed');
+    const node = join(place, 'runtime', 'node');
+    assert.ok(Number.parseInt(succeed(node, ['-p', 'process.versions.node']), 10) >= 22);
+    assert.doesNotMatch(succeed('ldd', [node]), /not found|conda/);
+    assert.deepEqual(attempt('grep', ['-rl', join(tmpdir(), 'pgkeeper-package-'), place]), {
+      status: 1,
+      text: '',
+    });
   });
 
   await t.test('has the extension script that make would write', (t) => {

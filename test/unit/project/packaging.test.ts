@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { programVersion } from '../../../src/cli/terminal/version.js';
 import { packageFolder } from '../../support/extension-files.js';
 import { attempt, copySources, scratchFolder, succeed } from '../../support/packaging.js';
@@ -34,4 +35,17 @@ test('npm run package rejects an unknown format, and a runtime that is not Node.
   const runtime = attempt(process.execPath, [script, '--node', '/bin/true']);
   assert.equal(runtime.status, 1);
   assert.match(runtime.text, /\/bin\/true is not a Node\.js .* with --node\n$/);
+});
+
+test('the build warns of a Node.js that gets no security fixes any more', async () => {
+  const runtime = pathToFileURL(join(packageFolder, 'scripts', 'package', 'runtime.mjs')).href;
+  const { supportWarning } = await import(runtime);
+  assert.equal(supportWarning('20.20.2', new Date('2026-04-30T23:00Z')), null);
+  assert.match(
+    supportWarning('20.20.2', new Date('2026-05-01')),
+    /no security fixes since 2026-04-30.*--node/,
+  );
+  assert.match(supportWarning('25.1.0', new Date('2026-12-01')), /since 2026-06-01/);
+  assert.equal(supportWarning('24.16.0', new Date('2026-12-01')), null);
+  assert.equal(supportWarning('40.0.0', new Date('2026-12-01')), null);
 });
