@@ -2,7 +2,7 @@
 // namespace, so this needs root. A full run writes docs/faults.md. A run with PATTERN or --case does not.
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join, resolve } from 'node:path';
+import { basename, join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { pageOf } from './fault-page.mjs';
 import { build, compile, installDependencies, root } from './setup.mjs';
@@ -29,10 +29,8 @@ const [pattern = ''] = positionals;
 installDependencies();
 compile();
 build();
-const programs = await Programs.prepare({ withFaults: true });
-const server = await (values.bin === undefined
-  ? programs.mainServer()
-  : programs.serverIn(resolve(values.bin)));
+const programs = await Programs.prepare(['servers', 'faults']);
+const server = await programs.mainServer(values.bin);
 keepServersInMemory();
 const paceOf = measurePace();
 

@@ -3,7 +3,7 @@
 // Unit tests run two at a time. Tests with single servers or with tolerant clusters share one queue, and
 // timing-sensitive clusters run alone. The simulation uses the CPU time that they leave.
 import { spawnSync } from 'node:child_process';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { bareServer, build, compile, installDependencies, root } from './setup.mjs';
 import { jobsIn, saveDurations, slowestFirst, withEnvironment } from './tests/jobs.mjs';
@@ -22,9 +22,10 @@ import {
 } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
-  PATTERN            run only the test files whose path contains it, on one version of PostgreSQL
+  PATTERN            run only the test files whose path contains it, on one version of PostgreSQL,
+                     and with all seeds of the simulation
   --quick            no real servers, and few seeds in the simulation
-  --all              add the other versions of PostgreSQL, the packages, and more seeds
+  --all              add the other versions of PostgreSQL, and the packages
   --bin DIR          use only the PostgreSQL programs in DIR
   --save-durations   write test/durations.json, by which later runs start the slowest files first`;
 const { values, positionals } = readArguments({
@@ -43,10 +44,12 @@ if (savesDurations && (quick || pattern !== ''))
   wrongUsage('--save-durations needs a whole run, without --quick and without a pattern', usage);
 
 /** Clusters mostly wait, so more of them run at once than there are cores. */
-const clustersAtOnce = 4;
+const clustersAtOnce = 3;
 /** The options of a round on real servers. The timeout applies to each file. */
 const onServers = { timeoutMs: 10 * minute, secondTry: true };
 const packageJobs = !quick && (all || pattern !== '') ? jobsIn('packages', pattern) : [];
+const needsServers =
+  !quick && [...jobsIn('integration', pattern), ...jobsIn('faults', pattern), ...packageJobs].length > 0;
 
 function lint() {
   const biome = join(root, 'node_modules', '.bin', 'biome');
@@ -55,16 +58,20 @@ function lint() {
 }
 
 function simulate() {
-  const depth = all || pattern !== '' ? '' : quick ? 'quick' : 'usual';
+  const depth = pattern !== '' ? '' : quick ? 'quick' : 'usual';
   const jobs = withEnvironment(jobsIn('simulation', pattern), { PGKEEPER_TEST_PART: depth });
-  return round('simulation', jobs, { concurrency: 2, timeoutMs: 80 * minute, inBackground: !quick });
+  return round('simulation', jobs, { concurrency: 2, timeoutMs: 80 * minute, inBackground: needsServers });
 }
 
-/** The installations for the files that depend on the version. */
+/** Whether a file also runs on the other versions. A pattern uses one version, if the file applies to it. */
+function needsOtherVersions(job, main) {
+  if (values.bin !== undefined) return false;
+  return all || pattern === '' ? dependsOnVersion(job) : !appliesTo(job, main.major);
+}
+
 async function otherServers(programs, main) {
-  const isWanted = values.bin === undefined && (all || pattern === '');
   const servers = [];
-  for (const major of isWanted ? otherMajors(all) : [])
+  for (const major of otherMajors(all))
     if (major !== main.major) servers.push(await programs.condaServer(major));
   return servers.filter((server) => server !== null);
 }
@@ -72,7 +79,8 @@ async function otherServers(programs, main) {
 /** The jobs of test/integration, for all installations. */
 async function integrationJobs(programs, main) {
   const files = jobsIn('integration', pattern);
-  const others = await otherServers(programs, main);
+  const repeated = files.filter((job) => needsOtherVersions(job, main));
+  const others = repeated.length > 0 ? await otherServers(programs, main) : [];
   const on = ({ major, environment }, jobs) => withEnvironment(jobs, environment, `on ${major}`);
   const runsElsewhere = (job) => others.some(({ major }) => appliesTo(job, major));
   const newest = files.some(needsNewest) ? await programs.condaServer(newestMajor) : null;
@@ -84,7 +92,7 @@ async function integrationJobs(programs, main) {
     ...others.flatMap((server) =>
       on(
         server,
-        files.filter((job) => dependsOnVersion(job) && appliesTo(job, server.major)),
+        repeated.filter((job) => appliesTo(job, server.major)),
       ),
     ),
     ...withEnvironment(
@@ -96,17 +104,13 @@ async function integrationJobs(programs, main) {
   return slowestFirst(withEnvironment(jobs, { PGKEEPER_TEST_NEWEST_BIN: newest?.binDirectory }));
 }
 
-async function testOnServers(programs, paceOf) {
-  const main = await (values.bin === undefined
-    ? programs.mainServer()
-    : programs.serverIn(resolve(values.bin)));
-  if (main === null) return recordFailure('there is no PostgreSQL to test with');
+async function testOnServers(programs, main, paceOf) {
   const jobs = await integrationJobs(programs, main);
   const isSerial = ({ name }) => name.startsWith('integration/serial/');
   // Clusters that run together slow each other down, so they get a longer T.
   const together = withEnvironment(
     jobs.filter((job) => !isSerial(job)),
-    paceOf(1.5),
+    paceOf(1.25),
   );
   await round('real servers and clusters', together, { concurrency: clustersAtOnce, ...onServers });
   const faults = withEnvironment(jobsIn('faults', pattern), {
@@ -129,13 +133,20 @@ installDependencies();
 if (pattern === '') lint();
 compile();
 build();
-const programs = await Programs.prepare({ withPackages: packageJobs.length > 0 });
+const programs = await Programs.prepare([
+  'unit',
+  ...(needsServers ? ['servers'] : []),
+  ...(packageJobs.length > 0 ? ['packages'] : []),
+]);
+// An unusable PostgreSQL ends the run here, before any test starts.
+const main = needsServers ? await programs.mainServer(values.bin) : null;
+if (needsServers && main === null) recordFailure('there is no PostgreSQL to test with');
 await round('unit tests', jobsIn('unit', pattern), { concurrency: 2, timeoutMs: 5 * minute });
-if (quick) await simulate();
+if (main === null) await simulate();
 else {
   const paceOf = measurePace();
   keepServersInMemory();
-  await Promise.all([simulate(), testOnServers(programs, paceOf)]);
+  await Promise.all([simulate(), testOnServers(programs, main, paceOf)]);
 }
 if (savesDurations) saveDurations(durations);
 const advice = programs.advice();

@@ -4,11 +4,19 @@ import { join } from 'node:path';
 import { root } from '../setup.mjs';
 
 /** The program's start-up time, in ms, on a machine where keepalive_time = 1 s is enough. */
-const usualMs = 125;
+const usualMs = 85;
+
+/**
+ * Node.js 20 parses the certificates in NODE_EXTRA_CA_CERTS at every start, which can double the time of a
+ * command. Test clusters have no use for them.
+ */
+const fastStart = { NODE_EXTRA_CA_CERTS: undefined };
 
 function startMs() {
   const began = performance.now();
-  const { status, stderr } = spawnSync(process.execPath, [join(root, 'dist', 'pgkeeper.js'), '--version']);
+  const { status, stderr } = spawnSync(process.execPath, [join(root, 'dist', 'pgkeeper.js'), '--version'], {
+    env: { ...process.env, ...fastStart },
+  });
   if (status !== 0) throw new Error(`dist/pgkeeper.js --version: exit code ${status}: ${stderr}`);
   return performance.now() - began;
 }
@@ -27,5 +35,5 @@ export function measurePace() {
   const keepaliveMs = given === undefined ? measureKeepaliveMs() : Number(given);
   if (keepaliveMs !== 1000)
     console.log(`\nTest clusters run with keepalive_time = ${keepaliveMs} ms instead of 1000.`);
-  return (times) => ({ PGKEEPER_TEST_KEEPALIVE_MS: String(Math.round(times * keepaliveMs)) });
+  return (times) => ({ ...fastStart, PGKEEPER_TEST_KEEPALIVE_MS: String(Math.round(times * keepaliveMs)) });
 }

@@ -1,7 +1,8 @@
 // Finds the programs that the tests drive. Fetches those that are missing, if that is possible without root.
 import { spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { machine } from 'node:os';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { condaInstall } from '../conda.mjs';
 import { debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
 import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
@@ -10,27 +11,31 @@ import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
  * `debian` has the packages that provide the program. They are unpacked if `path` says where the program is in
  * them. A program that does not run from there comes from `conda`, or must be installed.
  */
-const forTests = [
-  { name: 'nft', debian: ['nftables'], path: 'usr/sbin/nft' },
-  { name: 'mkfs.xfs', debian: ['xfsprogs'], path: 'sbin/mkfs.xfs' },
-  { name: 'pgbouncer', debian: ['pgbouncer'], path: 'usr/sbin/pgbouncer' },
-  { name: 'haproxy', debian: ['haproxy'], path: 'usr/sbin/haproxy' },
-  { name: 'prometheus', debian: ['prometheus'], path: 'usr/bin/prometheus' },
+const forUnitTests = [
   { name: 'promtool', debian: ['prometheus'], path: 'usr/bin/promtool' },
-  { name: 'pgbackrest', debian: ['pgbackrest'], path: 'usr/bin/pgbackrest' },
-  { name: 'patroni', debian: ['patroni', 'python3-etcd'], path: 'usr/bin/patroni' },
-  { name: 'etcd', debian: ['etcd-server'], path: 'usr/bin/etcd' },
-  { name: 'chromium', debian: ['chromium', 'fonts-dejavu-core'], path: 'usr/lib/chromium/chromium' },
-  { name: 'fish', debian: ['fish'], path: 'usr/bin/fish' },
-  { name: 'ip', debian: ['iproute2'], path: 'bin/ip' },
+  { name: 'fish', debian: ['fish'], conda: 'fish' },
   { name: 'zsh', debian: ['zsh'], conda: 'zsh' },
-  { name: 'cc', debian: ['gcc', 'libc6-dev'] },
-  { name: 'make', debian: ['make'] },
-  { name: 'perl', debian: ['perl'] },
   { name: 'man', debian: ['man-db'] },
   { name: 'openssl', debian: ['openssl'] },
   { name: 'script', debian: ['bsdutils'] },
   { name: 'systemd-analyze', debian: ['systemd'] },
+];
+const forServers = [
+  { name: 'nft', debian: ['nftables'], path: 'usr/sbin/nft' },
+  { name: 'mkfs.xfs', debian: ['xfsprogs'], path: 'sbin/mkfs.xfs' },
+  { name: 'xfs_io', debian: ['xfsprogs'], path: 'usr/sbin/xfs_io' },
+  { name: 'pgbouncer', debian: ['pgbouncer'], path: 'usr/sbin/pgbouncer' },
+  { name: 'haproxy', debian: ['haproxy'], path: 'usr/sbin/haproxy' },
+  { name: 'prometheus', debian: ['prometheus'], path: 'usr/bin/prometheus' },
+  { name: 'pgbackrest', debian: ['pgbackrest'], path: 'usr/bin/pgbackrest' },
+  { name: 'patroni', debian: ['patroni', 'python3-etcd'], path: 'usr/bin/patroni' },
+  { name: 'patronictl', debian: ['patroni'], path: 'usr/bin/patronictl' },
+  { name: 'etcd', debian: ['etcd-server'], path: 'usr/bin/etcd' },
+  { name: 'chromium', debian: ['chromium', 'fonts-dejavu-core'], path: 'usr/lib/chromium/chromium' },
+  { name: 'ip', debian: ['iproute2'], path: 'bin/ip' },
+  { name: 'cc', debian: ['gcc', 'libc6-dev'] },
+  { name: 'make', debian: ['make'] },
+  { name: 'perl', debian: ['perl'] },
 ];
 const forFaults = [{ name: 'keepalived', debian: ['keepalived'], path: 'usr/sbin/keepalived' }];
 const forPackages = [
@@ -39,6 +44,8 @@ const forPackages = [
   { name: 'debootstrap', debian: ['debootstrap'] },
   { name: 'systemd-nspawn', debian: ['systemd-container'] },
 ];
+
+const programsFor = { unit: forUnitTests, servers: forServers, faults: forFaults, packages: forPackages };
 
 const isOnPath = ({ name }) => process.env.PATH.split(delimiter).some((path) => existsSync(join(path, name)));
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
@@ -62,15 +69,9 @@ async function folderForPrograms() {
 
 /** A script that runs an unpacked program with the libraries that were unpacked with it. */
 function launcherOf(program, files) {
-  const libraries = ['lib', 'usr/lib']
-    .map((name) => join(files, name))
-    .filter((path) => existsSync(path))
-    .flatMap((path) => [
-      path,
-      ...readdirSync(path)
-        .filter((name) => name.includes('-linux-'))
-        .map((name) => join(path, name)),
-    ]);
+  const folders = ['lib', 'usr/lib'].flatMap((name) => [name, `${name}/${machine()}-linux-gnu`]);
+  // Chromium's libpulse looks for a library of its own by an absolute path.
+  const libraries = [...folders, `${folders.at(-1)}/pulseaudio`].map((name) => join(files, name));
   return `#!/bin/sh
 export LD_LIBRARY_PATH=${quoted(libraries.join(':'))}
 export PYTHONPATH=${quoted(join(files, 'usr/lib/python3/dist-packages'))}
@@ -97,28 +98,41 @@ function fetchPrograms(programs, bin) {
   }
 }
 
+/** A launcher is broken if its program lacks a library or an interpreter, or if the clone was moved. */
+function removeBrokenLaunchers(programs, bin) {
+  for (const launcher of programs.map(({ name }) => join(bin, name))) {
+    const { status } = spawnSync(launcher, ['--version'], { stdio: 'ignore', timeout: 30_000 });
+    // These exit codes come from the shell or the dynamic linker.
+    if (status === 126 || status === 127) rmSync(launcher);
+  }
+}
+
 /** Provides the programs of one run, and collects what could not be provided. */
 export class Programs {
   #folder;
   #missingPackages = new Set();
   #missingMajors = [];
 
-  /** Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes. */
-  static async prepare({ withFaults = false, withPackages = false } = {}) {
+  /** `kinds` has keys of `programsFor`. Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes. */
+  static async prepare(kinds) {
     const programs = new Programs();
     programs.#folder = await folderForPrograms();
     const bin = join(programs.#folder, 'programs', 'bin');
     process.env.PATH = [process.env.PATH, '/usr/sbin', '/sbin', bin].join(delimiter);
     process.env.PGKEEPER_TEST_PROGRAMS = programs.#folder;
-    const needed = [...forTests, ...(withFaults ? forFaults : []), ...(withPackages ? forPackages : [])];
+    const needed = kinds.flatMap((kind) => programsFor[kind]);
     const missing = () => needed.filter((one) => !isOnPath(one));
-    fetchPrograms(missing(), bin);
+    removeBrokenLaunchers(needed, bin);
+    const toFetch = missing();
+    fetchPrograms(toFetch, bin);
+    removeBrokenLaunchers(toFetch, bin);
     programs.#missingPackages = new Set(missing().flatMap(({ debian }) => debian));
     return programs;
   }
 
-  /** The system's PostgreSQL, or else one from conda-forge. Returns what `serverIn` does, or null. */
-  async mainServer() {
+  /** The PostgreSQL in `given`, the system's, or else one from conda-forge. Returns what `serverIn` does, or null. */
+  async mainServer(given) {
+    if (given !== undefined) return this.serverIn(resolve(given));
     const system = await systemServer();
     if (system !== null) return this.serverIn(system.binDirectory);
     // The tests of Debian's layout need the system's PostgreSQL.
@@ -139,7 +153,7 @@ export class Programs {
     const installation = (await loadSource('process/find-postgres')).findPostgres(binDirectory);
     const environment = { PGKEEPER_TEST_BIN: binDirectory };
     if (!binDirectory.startsWith('/usr/lib/postgresql/')) return { ...installation, environment };
-    const headers = debianServerHeaders(installation.major, join(root, 'build', 'headers'));
+    const headers = debianServerHeaders(installation.major);
     if (headers === null) this.#missingPackages.add(`postgresql-server-dev-${installation.major}`);
     // extension/Makefile reads SERVER_HEADERS.
     else environment.SERVER_HEADERS = headers;

@@ -2,7 +2,16 @@
 // files one environment, and its timeout applies to a file in Node.js 20 but to a test in Node.js 24.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';
@@ -16,13 +25,17 @@ const running = new Set();
 let started = 0;
 let isInterrupted = false;
 
-process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+process.once('exit', () => {
+  for (const child of running) signalGroup(child, 'SIGTERM');
+  rmSync(folder, { recursive: true, force: true });
+});
 // The files have sessions of their own, so Ctrl-C does not reach them.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
   process.on(signal, async () => {
     isInterrupted = true;
     await Promise.all([...running].map(terminate));
-    process.exit(1);
+    // Let runFile clean up first.
+    setImmediate(() => process.exit(1));
   });
 
 /** Signals the file's process and those of its children that have no session of their own. */
@@ -35,6 +48,7 @@ function signalGroup(child, signal) {
 }
 
 async function terminate(child) {
+  if (child.exitCode !== null || child.signalCode !== null) return;
   const timer = setTimeout(() => signalGroup(child, 'SIGKILL'), cleanUpMs);
   signalGroup(child, 'SIGTERM');
   await once(child, 'exit');
@@ -69,10 +83,14 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   ];
   // Not a pipe: a server that outlives the file would keep it open.
   const output = openSync(outputPath, 'a');
+  const { endEverythingIn } = await import('../../build/src/testbed/leftovers.js');
+  const temporary = mkdtempSync(join(tmpdir(), 'file-'));
+  // Servers run as another user.
+  chmodSync(temporary, 0o1777);
   const began = performance.now();
   const child = spawn(process.execPath, [...reporters.flat(), file], {
     cwd: root,
-    env: { ...process.env, ...environment },
+    env: { ...process.env, ...environment, TMPDIR: temporary },
     stdio: ['ignore', output, output],
     detached: true,
   });
@@ -87,7 +105,10 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   const [code, signal] = await once(child, 'exit');
   clearTimeout(timer);
   running.delete(child);
+  // A file that was killed has left its servers running.
   signalGroup(child, 'SIGKILL');
+  endEverythingIn(temporary);
+  rmSync(temporary, { recursive: true, force: true, maxRetries: 3 });
   // Start no further file. The signal handler exits.
   if (isInterrupted) await new Promise(() => undefined);
 

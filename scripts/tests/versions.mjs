@@ -5,12 +5,13 @@
  * and the change of master. They also run on the other versions.
  */
 const versionFiles = [
+  'parallel/five-nodes',
   'parallel/logical-leftovers',
+  'parallel/logical-slots',
   'parallel/major-upgrade',
   'parallel/rejoin',
-  'serial/five-nodes',
-  'serial/logical-slots',
-  'serial/switchover',
+  'parallel/session-defaults',
+  'parallel/switchover',
   'servers/assumptions',
   'servers/gate',
   'servers/half-rewound',
@@ -20,6 +21,7 @@ const versionFiles = [
   'servers/registry-defaults',
   'servers/registry-functions',
   'servers/registry-install',
+  'servers/registry-polling',
   'servers/registry-rights',
   'servers/registry-settings',
   'servers/registry-upgrade',
@@ -38,7 +40,7 @@ const limits = {
 
 /** These files copy data. They also run without pg_rewind and pg_basebackup, where other means are used. */
 const copyingFiles = ['servers/copy-source'];
-const moreCopyingFiles = ['parallel/clone', 'parallel/rejoin', 'serial/switchover'];
+const moreCopyingFiles = ['parallel/clone', 'parallel/rejoin', 'parallel/switchover'];
 
 /** These files also use the newest version's programs: as the target of an upgrade, and as the reference libpq. */
 const filesWithNewest = ['parallel/major-upgrade', 'servers/libpq'];

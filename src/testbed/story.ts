@@ -38,10 +38,11 @@ export function storyOf(logs: readonly Log[], most: number): string {
 
 const clockTime = (at: number) => (Number.isFinite(at) ? new Date(at).toISOString().slice(11, 23) : '');
 
-/** A line without a timestamp gets that of the previous line. */
+/** A line without a timestamp gets that of the previous line. A logged statement is cut to its first line. */
 function entriesOf({ who, text }: Log): readonly Entry[] {
   let at = Number.NEGATIVE_INFINITY;
   return text
+    .replace(/(STATEMENT: .*)(\n\t.*)+/g, '$1')
     .split('\n')
     .filter((line) => line.trim() !== '')
     .map((line) => {

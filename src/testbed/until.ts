@@ -1,16 +1,23 @@
 /** Polls for a condition, with a timeout. */
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** Waits until `probe` returns a value. The timeout error includes `what` and the last error of `probe`. */
+/** A probe that starts a program or a backend would otherwise take the CPU from what it is waiting for. */
+const pauseAfter = (probeMs: number): number => Math.min(500, Math.max(50, 3 * probeMs));
+
+/**
+ * Waits until `probe` returns a value. The timeout error includes `what` and the last error of `probe`. Without
+ * `everyMs`, a slow probe is repeated less often.
+ */
 export async function until<T>(
   what: string,
   probe: () => T | null | undefined | false | Promise<T | null | undefined | false>,
   boundMs = 30_000,
-  everyMs = 50,
+  everyMs?: number,
 ): Promise<T> {
   const end = performance.now() + boundMs;
   let last = '';
   for (;;) {
+    const began = performance.now();
     try {
       const value = await probe();
       if (value !== null && value !== undefined && value !== false) return value;
@@ -19,6 +26,6 @@ export async function until<T>(
     }
     if (performance.now() > end)
       throw new Error(`timed out after ${boundMs} ms waiting until ${what}${last}`);
-    await delay(everyMs);
+    await delay(everyMs ?? pauseAfter(performance.now() - began));
   }
 }

@@ -66,7 +66,7 @@ export class TestWorker {
     this.#child = spawn(command, [...before, ...args], {
       stdio: ['ignore', log, log],
       // Linux shares the CPU among sessions, and every backend has its own. On a real host the worker has one too.
-      detached: namespace !== null,
+      detached: true,
       cwd: '/',
       env: { ...this.#environment(), ...environment },
     });

@@ -21,7 +21,7 @@ export const syncModes = [
   ['with synchronous replication', 'ANY 1 (n1, n2, n3)'],
   ['without synchronous replication', ''],
 ] as const;
-/** scripts/pace.mjs raises this on a slow machine, where processes would not start within a lease. */
+/** scripts/tests/pace.mjs raises this on a slow machine, where processes would not start within a lease. */
 export const keepaliveMs = Number(process.env['PGKEEPER_TEST_KEEPALIVE_MS'] ?? 1000);
 export const failoverTimeMs = 3 * keepaliveMs;
 export const leaseTtlMs = 2 * keepaliveMs;

@@ -1,5 +1,5 @@
 /** A real HAProxy on loopback, in front of a test cluster. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeTestFolder, type TestCluster } from '../../src/testbed/cluster.js';
@@ -63,8 +63,9 @@ export class TestHaproxy {
         const { name, server } = cluster.node(`n${number}`);
         return `${server.host}:${server.port}${rest.replace('port 8008', `port ${httpPorts.get(name)}`)}`;
       });
-    // Only root can change its user.
-    const runnable = process.getuid?.() === 0 ? placed : placed.replace(/^ *(user|group) .*$/gm, '');
+    // Only root can change its user, and only an installed package has created that user.
+    const changesUser = process.getuid?.() === 0 && spawnSync('id', ['haproxy']).status === 0;
+    const runnable = changesUser ? placed : placed.replace(/^ *(user|group) .*$/gm, '');
     const proxy = new TestHaproxy(runnable, write, read);
     await until('HAProxy answers', () => nodeAt(write)).catch((error: unknown) => {
       proxy.remove();

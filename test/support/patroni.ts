@@ -138,7 +138,7 @@ function configOf(server: TestServer, etcd: string, restApi: string): object {
         superuser: { username: 'postgres' },
         replication: { username: 'replicator', password: 'replicator-secret' },
       },
-      parameters: { unix_socket_directories: server.folder },
+      parameters: { unix_socket_directories: server.folder, dynamic_shared_memory_type: 'mmap' },
       pg_hba: [
         'local all all trust',
         `host all postgres ${host}/32 trust`,

@@ -1,6 +1,6 @@
 /**
  * Assertions of what pgkeeper must never allow: a lost acknowledged row, or two servers that acknowledge
- * commits. The test runner (scripts/rounds.mjs) does not retry a file that fails with a SafetyViolation.
+ * commits. The test runner (scripts/tests/rounds.mjs) does not retry a file that fails with a SafetyViolation.
  */
 
 export class SafetyViolation extends Error {

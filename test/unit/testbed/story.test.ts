@@ -39,3 +39,12 @@ test('merges the logs by time, and shows a repeated line at most three times', (
 test('shows only the end of a long log', () => {
   assert.equal(storyOf([{ who: 'n1', text: worker }], 1), '03:04:07.000 n1 [fenced] retired');
 });
+
+test('a long statement does not crowd out the other lines', () => {
+  const text =
+    '2026-01-02 03:04:06.000 UTC STATEMENT:  select\n\t1,\n\t2\n2026-01-02 03:04:07.000 UTC LOG:  next';
+  assert.equal(
+    storyOf([{ who: 'n1', text }], 2),
+    '03:04:06.000 n1 STATEMENT:  select\n03:04:07.000 n1 LOG:  next',
+  );
+});

@@ -40,6 +40,20 @@ for (const [title, syncNames] of syncModes) {
 
     const step = stepsOn(() => three);
 
+    /** Pauses the cluster meanwhile. On a busy machine, the new worker may need longer than the lease to start. */
+    async function restartWithHandover({ name, server, worker }: TestNode): Promise<void> {
+      const wall = Date.now();
+      const untilAllDecide = (reason: string) =>
+        Promise.all(three.cluster.nodes.map((node) => node.worker.untilDecision(reason, wall)));
+      await server.query('select pgkeeper.pause()');
+      await untilAllDecide('cluster-paused');
+      await worker.stop();
+      worker.start(['--handover']);
+      await three.untilAllVote(name);
+      await server.query('select pgkeeper.resume()');
+      await untilAllDecide('cluster-resumed');
+    }
+
     step(
       'the named node becomes master, the old master follows it, and no acknowledged commit is lost',
       async () => {
@@ -161,9 +175,7 @@ for (const [title, syncNames] of syncModes) {
       'stopping a worker with --handover on the master first switches over and rejoins its server',
       async () => {
         const old = await three.master();
-        await old.worker.stop();
-        old.worker.start(['--handover']);
-        await three.untilAllVote(old.name);
+        await restartWithHandover(old);
         const pinned = three.pin(old);
         await until('the pinned client writes', () => pinned.acknowledged.length > 5);
         const since = performance.now();
@@ -183,9 +195,7 @@ for (const [title, syncNames] of syncModes) {
     step('a worker that is stopped during a switchover exits after the switchover is done', async () => {
       const old = await three.master();
       const target = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-      await old.worker.stop();
-      old.worker.start(['--handover']);
-      await three.untilAllVote(old.name);
+      await restartWithHandover(old);
       const wall = Date.now();
       const id = await requestSwitchover(old, target.name);
       await old.worker.untilDecision('switchover-started', wall);
