@@ -10,15 +10,12 @@ import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import {
   FailoverCluster,
-  installation,
   isStreaming,
   registryOf,
   stepsOn,
   syncModes,
 } from '../../support/failover-cluster.js';
 import { requestOf, untilFinished } from '../../support/requests.js';
-
-const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
 
 async function requestSwitchover(node: TestNode, target: string | null): Promise<number> {
   const [row] = await node.server.query<{ id: string }>('select pgkeeper.switchover($1) as id', [target]);
@@ -77,9 +74,11 @@ for (const [title, syncNames] of syncModes) {
           .decisions()
           .filter(({ reason }) => reason === 'rejoined')
           .at(-1);
-        // Without pg_rewind the worker cannot check for divergence, so it makes a copy.
-        const expected = hasRewind ? /nothing to rewind/ : /fresh copy/;
-        assert.match(kept?.msg ?? '', expected, 'the timelines do not diverge in a clean switchover');
+        assert.match(
+          kept?.msg ?? '',
+          /nothing to rewind/,
+          'the timelines do not diverge in a clean switchover',
+        );
       },
     );
 
@@ -179,7 +178,6 @@ for (const [title, syncNames] of syncModes) {
         const pinned = three.pin(old);
         await until('the pinned client writes', () => pinned.acknowledged.length > 5);
         const since = performance.now();
-        // Without pg_rewind the worker first makes a fresh copy, which takes longer.
         assert.equal(await old.worker.stop(80_000), 0);
         const next = await three.master();
         assert.notEqual(next.name, old.name);
