@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
 import {
   FailoverCluster,
   isStreaming,
@@ -40,15 +41,13 @@ for (const [title, syncNames] of syncModes) {
     /** Pauses the cluster meanwhile. On a busy machine, the new worker may need longer than the lease to start. */
     async function restartWithHandover({ name, server, worker }: TestNode): Promise<void> {
       const wall = Date.now();
-      const untilAllDecide = (reason: string) =>
-        Promise.all(three.cluster.nodes.map((node) => node.worker.untilDecision(reason, wall)));
-      await server.query('select pgkeeper.pause()');
-      await untilAllDecide('cluster-paused');
+      const paused = await pgkeeper(['pause', '--json', '-d', server.conninfo()]);
+      assert.equal(JSON.parse(paused.out).confirmed, true, paused.err);
       await worker.stop();
       worker.start(['--handover']);
       await three.untilAllVote(name);
       await server.query('select pgkeeper.resume()');
-      await untilAllDecide('cluster-resumed');
+      for (const node of three.cluster.nodes) await node.worker.untilDecision('cluster-resumed', wall);
     }
 
     step(
