@@ -10,7 +10,7 @@ import { grantsFor } from '../../../src/postgres/grants.js';
 import { migrateUp } from '../../../src/postgres/migrations.js';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { pgkeeper, program } from '../../support/command-line.js';
+import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { ReleasedProgram } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -48,6 +48,15 @@ for (const version of ['0.3.0', '0.2.0', '0.1.0']) {
       node.worker.start();
     }
 
+    /** Repeats the check, because a node that has rejoined restarts its WAL receiver once to use its slot. */
+    function passedCheck({ server }: TestNode, ...options: readonly string[]): Promise<Outcome> {
+      return until('check passes', async () => {
+        const check = await pgkeeper(['check', ...options, '-d', server.conninfo()]);
+        assert.equal(check.code, 0, check.out);
+        return check;
+      });
+    }
+
     async function failOver(): Promise<TestNode> {
       const old = await three.master();
       await three.untilAllVote(old.name);
@@ -83,9 +92,8 @@ for (const version of ['0.3.0', '0.2.0', '0.1.0']) {
           readFileSync(worker.logPath, 'utf8').includes(text),
         );
       }
-      const check = await pgkeeper(['check', '-d', master.server.conninfo()]);
+      const check = await passedCheck(master);
       assert.match(check.out.replaceAll(/\s+/g, ' '), new RegExp(`${older}; automatic failover still works`));
-      assert.equal(check.code, 0, check.out);
       const own = master.server.conninfo();
       const refused = await pgkeeper(['add-witness', 'w', own, '-d', own]);
       assert.equal(refused.code, version === '0.1.0' ? 1 : 4);
@@ -141,8 +149,7 @@ for (const version of ['0.3.0', '0.2.0', '0.1.0']) {
       await three.untilAllVote(master.name);
       const next = await failOver();
       await three.untilAllVote(next.name);
-      const check = await pgkeeper(['check', '--verbose', '-d', next.server.conninfo()]);
-      assert.equal(check.code, 0, check.out);
+      const check = await passedCheck(next, '--verbose');
       assert.match(check.out, new RegExp(`objects of version ${programVersion()}`));
       assert.doesNotMatch(check.out, /this program is/);
       const [row] = await next.server.query<{ seen: number }>(
