@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
-import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
+import { FailoverCluster, registryOf, stepsOn } from '../../support/failover-cluster.js';
 import { ReleasedProgram } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
 
@@ -134,6 +134,9 @@ describe('the restart of three nodes', { concurrency: false }, () => {
     assert.equal(outcome.code, 1);
     assert.ok(existsSync(mark) && readFileSync(mark, 'utf8') === 'stopped\n');
 
+    // Commits are held for a moment when n1 leaves the synchronous set, and restart would report that instead.
+    await until('n1 has left', async () => (await registryOf(n2)).syncMembers.join() === 'n3');
+    await three.untilWriting();
     const second = await run(n2, 'restart', 'n3');
     assert.match(second.err, /without n3, the master would hold 1 of 3 votes and needs 2/);
     assert.equal(second.code, 4);
