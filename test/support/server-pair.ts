@@ -1,13 +1,14 @@
 /** A master and a standby without workers. They change roles by pg_promote and `pgkeeper rejoin`. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
-import { program } from './command-line.js';
+import { packageFolder } from './extension-files.js';
 
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
 
@@ -23,6 +24,9 @@ export class ServerPair {
   #servers: TestServer[] = [];
 
   async create(settings: Readonly<Record<string, string>> = {}): Promise<void> {
+    // The server's user runs the program, and may have no access to this clone.
+    for (const name of ['dist', 'package.json'])
+      cpSync(join(packageFolder, name), join(this.folder, name), { recursive: true });
     for (const name of ['n1', 'n2']) {
       const host = '127.0.0.1';
       const own = {
@@ -83,6 +87,7 @@ export class ServerPair {
       '--bin-directory',
       installation.binDirectory,
     ];
+    const program = join(this.folder, 'dist', 'pgkeeper.js');
     const args = [program, 'rejoin', ...own, '--from', this.master.conninfo(), '--json', ...more];
     let output = '';
     const result = await runProgram(process.execPath, args, {
