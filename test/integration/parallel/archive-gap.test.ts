@@ -148,6 +148,8 @@ describe('the WAL archive across failovers', { concurrency: false }, () => {
     'the new master reports the unarchived segments, and the former master archives them later',
     async () => {
       const { old, pending } = await masterWithBacklog();
+      // The standbys know the archive from their last poll, and would name a segment that was archived since.
+      await delay(failoverTimeMs);
       const since = Date.now();
       const next = await kill(old);
       const gap = await next.worker.untilDecision('archive-gap', since, 90_000);
