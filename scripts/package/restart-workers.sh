@@ -1,4 +1,4 @@
-# Restarts the running workers, one at a time. $1 is systemctl, or the distribution's wrapper of it.
+# Adds the units of this release, and restarts the running workers, one at a time. $1 is systemctl, or the distribution's wrapper of it.
 #
 # The old worker runs until this point, and is never stopped in an earlier step of the upgrade. A master's
 # guard kills the server if the worker is away for lease_ttl, and unpacking can take longer than that.
@@ -11,6 +11,8 @@ restart_workers() {
     echo "  Install the previous package again." >&2
     return 1
   fi
+  /usr/bin/pgkeeper install-units ||
+    echo "pgkeeper: the workers keep their old units. After fixing the cause, run: pgkeeper install-units" >&2
   for unit in $units; do
     if systemctl show --property=ExecStart "$unit" | grep -q -e --handover; then
       echo "pgkeeper: $unit was not restarted, because --handover would move the master."

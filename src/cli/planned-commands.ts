@@ -28,7 +28,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     )
     .argument('[node]', 'the node to restart (default: all)');
   addConnectionOptions(restart)
-    .option('--pending', 'restart only nodes on which a setting waits for a restart')
+    .option('--pending', 'restart only nodes on which a setting or a new program waits for a restart')
     .option('--dry-run', 'run the checks, print the order and change nothing')
     .option('--timeout <duration>', 'how long each node may take', '10min')
     .option('--json', 'print JSON')
@@ -36,6 +36,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       const { runRestart } = await import('./commands/restart/restart.js');
       finish(await runRestart(node, options));
     });
+  addStopAndStart(program, finish);
   const pause = program
     .command('pause')
     .summary('Suspend automatic failover')
@@ -111,5 +112,39 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .action(async (node: string, wanted: string, options) => {
       const { runReplicationHost } = await import('./commands/replication-host.js');
       finish(await runReplicationHost(node, wanted, options));
+    });
+}
+
+function addStopAndStart(program: Command, finish: Finish): void {
+  const stop = program
+    .command('stop')
+    .summary('Stop PostgreSQL on all nodes, without a failover')
+    .description(
+      'Stop the whole cluster cleanly: the master, then its standbys and replicas. The workers keep ' +
+        'running, and wait for "pgkeeper start". Run it on any node.',
+    );
+  addConnectionOptions(stop)
+    .option('--yes', 'do not ask for confirmation')
+    .option('--dry-run', 'run the checks, print the order and change nothing')
+    .option('--timeout <duration>', 'how long each server may take', '10min')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runStop } = await import('./commands/stop-cluster.js');
+      finish(await runStop(options));
+    });
+  const start = program
+    .command('start')
+    .summary('Start a stopped cluster, with the same master')
+    .description(
+      'Start the cluster that "pgkeeper stop" has stopped, with the same master. Run it on the host ' +
+        'of any node.',
+    );
+  addConnectionOptions(start)
+    .option('-D, --data-directory <dir>', 'data directory of the local server (default: detected)')
+    .option('--timeout <duration>', 'how long to wait', '2min')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runStart } = await import('./commands/start-cluster.js');
+      finish(await runStart(options));
     });
 }

@@ -9,6 +9,8 @@ export function addSetup(program: Command, finish: Finish): void {
   addInit(program, finish);
   addJoin(program, finish);
   addUninstall(program, finish);
+  addInstallUnits(program, finish);
+  addBeforeStop(program, finish);
 }
 
 function addNodeOptions(command: Command, defaultHost: string): Command {
@@ -100,5 +102,34 @@ function addUninstall(program: Command, finish: Finish): void {
     .action(async (options) => {
       const { runUninstall } = await import('./commands/setup/uninstall.js');
       finish(await runUninstall(options));
+    });
+}
+
+function addInstallUnits(program: Command, finish: Finish): void {
+  program
+    .command('install-units')
+    .summary('Add the systemd units that keep a server in its own unit')
+    .description(
+      'Add the units with which the worker starts its server through systemd. init, join and a package ' +
+        'upgrade do this themselves. It restarts nothing. Run it as root.',
+    )
+    .option('-D, --data-directory <dir>', `${directoryHelp} (default: every node on this host)`)
+    .option('--unit <name>', "the server's unit (default: detected)")
+    .option('--dry-run', 'only name the files')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runInstallUnits } = await import('./commands/setup/install-units.js');
+      finish(await runInstallUnits(options));
+    });
+}
+
+/** An internal command, which systemd runs before it stops the server's unit. */
+function addBeforeStop(program: Command, finish: Finish): void {
+  program
+    .command('before-stop', { hidden: true })
+    .requiredOption('-D, --data-directory <dir>', 'data directory of the server')
+    .action(async (options) => {
+      const { runBeforeStop } = await import('./daemon/before-stop.js');
+      finish(await runBeforeStop(options.dataDirectory));
     });
 }

@@ -1,5 +1,5 @@
 /**
- * How `pgkeeper restart` talks to the worker of a node. A standby cannot write, so a request is a session on
+ * How `pgkeeper restart`, `stop` and `start` talk to the worker of a node. A standby cannot write, so a request is a session on
  * that node's server, with the request as its application_name. It ends with the command or with the restart,
  * and can therefore never be carried out later. The worker answers with a session of its own.
  */
@@ -8,9 +8,14 @@ import type pg from 'pg';
 import { queryWithDeadline, withClient } from './connect.js';
 import { isWorkerSql } from './worker-role.js';
 
+const requestKinds = ['probe', 'standby', 'master', 'probe-stop', 'stop', 'stop-resume', 'start'] as const;
+
 export interface RestartRequest {
-  /** `probe` only asks for an answer. The others ask for a restart, if the server still has that role. */
-  readonly kind: 'probe' | 'standby' | 'master';
+  /**
+   * `standby` and `master` ask for a restart, if the server still has that role. `stop` and `stop-resume` ask
+   * for a stop until `start`; after `stop-resume` the master then ends the pause. Probes ask only for an answer.
+   */
+  readonly kind: (typeof requestKinds)[number];
   /** Hexadecimal digits that tie the answer to the request. */
   readonly token: string;
 }
@@ -23,7 +28,7 @@ export interface RestartAnswer {
 const deadlineMs = 3000;
 /** How long an answer stays visible. The command polls several times a second. */
 const answerShownMs = 3000;
-const requestPattern = '^pgkeeper restart (probe|standby|master) ([0-9a-f]+)$';
+const requestPattern = `^pgkeeper restart (${requestKinds.join('|')}) ([0-9a-f]+)$`;
 
 /** Whoever may request a switchover may request a restart. `role` is an SQL expression. */
 export const mayRestartSql = (role: string): string =>

@@ -47,17 +47,24 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   if (request.copyBecause !== null || control.unfinished() !== null)
     await control.prepareCopy(source, request.mayEmpty);
   await control.prepareRejoin();
-  await control.stop('fast', stopBoundMs);
-  // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
-  // on that ballot.
-  if (ballotOf(control.followed()) > ballotOf(follow)) {
-    if (control.unfinished() === null) await control.start(startBoundMs);
+  const detail = await control.withoutStarts(async () => {
+    await control.stop('fast', stopBoundMs);
+    // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
+    // on that ballot.
+    if (ballotOf(control.followed()) > ballotOf(follow)) return null;
+    const renewed = await renew(control, request);
+    const slot = control.followedSlot();
+    const isThere = slot !== '' && (await hasSlot(source, slot));
+    control.markStandbyOf(follow, isThere ? slot : '');
+    return renewed;
+  });
+  // Do not wait for root here. Other nodes wait with their own rejoin until this one has ended.
+  const mayStart = !control.isStoppedByRoot();
+  if (detail === null) {
+    if (mayStart && control.unfinished() === null) await control.start(startBoundMs);
     throw new Error('an election pointed this server elsewhere meanwhile');
   }
-  const detail = await renew(control, request);
-  const slot = control.followedSlot();
-  const isThere = slot !== '' && (await hasSlot(source, slot));
-  control.markStandbyOf(follow, isThere ? slot : '');
+  if (!mayStart) return `${detail}; not started, because root or the package manager has stopped its unit`;
   try {
     await control.start(startBoundMs);
   } catch (error) {

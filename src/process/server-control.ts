@@ -37,6 +37,7 @@ import {
   withoutRecoveryTarget,
 } from './start-configuration.js';
 import { removeStaleLocks, ServerLog, setLaterTimelinesAside } from './start-traces.js';
+import { ServerUnit } from './systemd/server-unit.js';
 
 /** A working disk creates a file in less time than this. */
 const signalBoundMs = 100;
@@ -49,9 +50,11 @@ export interface ServerControlOptions {
   readonly dataDirectory: () => string;
   /** The folder of postgres, pg_ctl and pg_rewind. Null means the folder of the server's last start. */
   readonly binDirectory: () => string | null;
-  /** Shell commands for servers that systemd or pg_ctlcluster manages; empty = pg_ctl. */
+  /** The operator's shell commands. Without them, the server is started in its unit, or else by pg_ctl. */
   readonly startCommand: () => string;
   readonly stopCommand: () => string;
+  /** The worker's view of the server's unit. The default suits an operator's command. */
+  readonly unit?: ServerUnit;
   /** clone_command, and the node name for its placeholder. */
   readonly cloneCommand?: () => Pick<CloneCommand, 'text' | 'nodeName'>;
   /** How much of the WAL that rewinds and copies discard is set aside. */
@@ -80,10 +83,20 @@ export interface ServerControl {
   followedSlot(): string;
   /** Removes the fence, and makes the server a standby of `follow` with that slot ('' for none). */
   markStandbyOf(follow: string, slot: string): void;
+  /** While root keeps the server's unit stopped, a start as standby waits, and a start as master fails. */
   start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
+  /** Starts the server in the role that its files give it, as an operator would. */
+  startAsItIs(boundMs: number): Promise<void>;
+  isStoppedByRoot(): boolean;
+  /** Keeps systemd from starting the server while `work` changes its data. */
+  withoutStarts<T>(work: () => Promise<T>): Promise<T>;
   /** `consumers` has the pids of the logical walsenders. */
   stopCleanly(deadlineMs: number, consumers?: readonly number[]): Promise<CleanStop>;
   stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void>;
+  /** A fast shutdown that does not use stop_command. */
+  stopDirectly(boundMs: number): Promise<void>;
+  /** Whether stop_command is running. */
+  isStoppingByCommand(): boolean;
   /** Stops the server and starts it in the same role, as an operator would. It never removes a fence. */
   restart(boundMs: number): Promise<void>;
   /** Does the local WAL differ from the source's before their fork? No rewind can fix that. */
@@ -123,8 +136,14 @@ class LocalServerControl implements ServerControl {
   /** The postmaster's environment from before a rejoin stopped it. */
   #environment: Readonly<Record<string, string>> = {};
 
+  readonly #unit: ServerUnit;
+  #stopCommands = 0;
+
   constructor(options: ServerControlOptions) {
     this.#options = options;
+    const { dataDirectory } = options;
+    this.#unit =
+      options.unit ?? new ServerUnit({ dataDirectory, obeysStop: false, hasStopCommand: () => false });
   }
 
   get #data(): string {
@@ -195,6 +214,7 @@ class LocalServerControl implements ServerControl {
     const logFile = await logFileForStart(this.#data);
     // A start as master would remove the fence.
     if (as === 'master' && this.#fencings !== fencings) throw new Error(fencedMeanwhile);
+    if (as === 'master') this.#refuseStoppedUnit();
     endOrphanedRewind(this.#data);
     if (this.unfinished() !== null) throw new Error('the data are half rewound or half copied');
     restoreFromAside(this.#data);
@@ -212,6 +232,7 @@ class LocalServerControl implements ServerControl {
       await protectPendingWal(this.#data, this.#walLimitBytes);
     } else allowMasterAgain(this.#data);
     forgetHandover(this.#data);
+    if (as === 'standby' && (await this.#isStartedByRoot())) return;
     if (serverProcesses(this.#data).length === 0) removeStaleLocks(this.#data);
     const failure = await this.#startOnce(boundMs, logFile);
     if (failure === null) return;
@@ -221,9 +242,37 @@ class LocalServerControl implements ServerControl {
     if (!started) throw new Error(failure);
   }
 
+  isStoppedByRoot(): boolean {
+    return this.#unit.stoppedByRoot() !== null;
+  }
+
+  withoutStarts<T>(work: () => Promise<T>): Promise<T> {
+    return this.#unit.withoutStarts(work);
+  }
+
+  #refuseStoppedUnit(): void {
+    const unit = this.#unit.stoppedByRoot();
+    if (unit !== null) throw new Error(`root or the package manager has stopped ${unit}`);
+  }
+
+  /** Waits while root keeps the unit stopped. True if root's start has brought the server up. */
+  async #isStartedByRoot(): Promise<boolean> {
+    const unit = this.#unit.stoppedByRoot();
+    if (unit === null) return false;
+    const why = `root or the package manager has stopped ${unit}`;
+    this.#options.onNote?.({ code: 'server-left-alone', details: { what: 'down', why } });
+    return this.#unit.untilStartedByRoot();
+  }
+
   /** Returns null if the server is running, or else the reason. */
   async #startOnce(boundMs: number, logFile: string): Promise<string | null> {
+    this.#refuseStoppedUnit();
     const command = this.#options.startCommand();
+    const log = new ServerLog(this.#data, logFile);
+    if (command === '' && this.#unit.canStart()) {
+      const failure = await this.#unit.start(boundMs);
+      return failure === null ? null : failure + log.complaints();
+    }
     // Use restart, because it repeats the options of the last start, such as Debian's config_file.
     const args = [
       existsSync(join(this.#data, 'postmaster.opts')) ? 'restart' : 'start',
@@ -237,7 +286,6 @@ class LocalServerControl implements ServerControl {
       // pg_ctl hands the name to a shell, between double quotes.
       logFile.replaceAll(/["$`\\]/g, '\\$&'),
     ];
-    const log = new ServerLog(this.#data, logFile);
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying at the timeout counts as started.
     if (result.ok || serverProcesses(this.#data).length > 0) return null;
@@ -246,7 +294,8 @@ class LocalServerControl implements ServerControl {
 
   async stopCleanly(deadlineMs: number, consumers: readonly number[] = []): Promise<CleanStop> {
     const command = this.#options.stopCommand();
-    const byCommand = command === '' ? null : () => this.stop('fast', deadlineMs);
+    // A stop_command that calls systemctl would wait for root's stop job, which waits for this handover.
+    const byCommand = command === '' || this.#unit.hasStopJob() ? null : () => this.stop('fast', deadlineMs);
     // If a supervisor or a reboot starts the server during the handover, it must be a standby and stay one.
     voidRecoveryTarget(this.#data);
     this.forbidWritableStart();
@@ -255,12 +304,15 @@ class LocalServerControl implements ServerControl {
 
   async stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void> {
     if (serverProcesses(this.#data).length === 0) return;
-    const args = ['stop', '-D', this.#data, '-m', mode, '-w', '-t', `${Math.ceil(boundMs / 1000)}`, '-s'];
+    const args = this.#stopArguments(mode, boundMs);
     const until = performance.now() + boundMs;
     const fencings = this.#fencings;
+    const byCommand = Number(this.#options.stopCommand() !== '');
+    this.#stopCommands += byCommand;
     let result = await this.#run(this.#options.stopCommand(), 'pg_ctl', args, boundMs + 5000);
+    this.#stopCommands -= byCommand;
     // Fall back to pg_ctl: stop_command may lack permission, and `systemctl stop` returns 0 without effect if
-    // the server runs outside its unit, as after a start by the worker. Do not fall back after the deadline
+    // the server runs outside its unit. Do not fall back after the deadline
     // or a fencing, because somebody may have restarted the server by then.
     if (
       this.#options.stopCommand() !== '' &&
@@ -271,6 +323,26 @@ class LocalServerControl implements ServerControl {
       result = await this.#run('', 'pg_ctl', args, boundMs + 5000);
     if (!result.ok && serverProcesses(this.#data).length > 0)
       throw new Error(describeFailure('stopping the server', result, boundMs));
+  }
+
+  async stopDirectly(boundMs: number): Promise<void> {
+    const result = await this.#run('', 'pg_ctl', this.#stopArguments('fast', boundMs), boundMs + 5000);
+    if (!result.ok && serverProcesses(this.#data).length > 0)
+      throw new Error(describeFailure('stopping the server', result, boundMs));
+  }
+
+  #stopArguments(mode: 'fast' | 'immediate', boundMs: number): readonly string[] {
+    return ['stop', '-D', this.#data, '-m', mode, '-w', '-t', `${Math.ceil(boundMs / 1000)}`, '-s'];
+  }
+
+  isStoppingByCommand(): boolean {
+    return this.#stopCommands > 0;
+  }
+
+  async startAsItIs(boundMs: number): Promise<void> {
+    keepToThisData(this.#data);
+    const failure = await this.#startOnce(boundMs, await logFileForStart(this.#data));
+    if (failure !== null) throw new Error(failure);
   }
 
   async restart(boundMs: number): Promise<void> {

@@ -1,11 +1,11 @@
 /**
  * Allows one worker per data directory. Two would compete for the same votes, and start and stop the same
  * server. On Linux the lock is an abstract socket, which the kernel releases however the process ends. Other
- * systems have no lock.
+ * systems have no lock. The worker also hears on that socket that systemd is about to stop the server.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
-import { connect, createServer, type Server } from 'node:net';
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { textOf } from './text-of.js';
 
@@ -33,13 +33,39 @@ export function workerRuns(dataDirectory: string): Promise<boolean> {
   });
 }
 
-const held = new Map<string, Server>();
-
-/** False if another worker on this host has the directory. */
-export function claimDataDirectory(dataDirectory: string): Promise<boolean> {
-  if (process.platform !== 'linux') return Promise.resolve(true);
+/** Resolves when the worker is ready for the stop, or at once if no worker runs. */
+export function tellOfUnitStop(dataDirectory: string): Promise<void> {
   return new Promise((resolve) => {
-    const mark = createServer((socket) => socket.destroy());
+    const socket = connect(markOf(dataDirectory), () => socket.write('stop\n'));
+    socket.on('error', () => undefined).on('close', () => resolve());
+    socket.resume();
+  });
+}
+
+const held = new Map<string, Server>();
+const silentCallerMs = 5000;
+
+/** False if another worker on this host has the directory. `onUnitStop` must not reject. */
+export function claimDataDirectory(
+  dataDirectory: string,
+  onUnitStop: () => Promise<void> = () => Promise.resolve(),
+): Promise<boolean> {
+  if (process.platform !== 'linux') return Promise.resolve(true);
+  let stop: Promise<void> | null = null;
+  const answer = (socket: Socket): void => {
+    socket.unref().on('error', () => undefined);
+    socket.setTimeout(silentCallerMs, () => socket.destroy());
+    socket.once('data', () => {
+      socket.setTimeout(0);
+      stop ??= onUnitStop().finally(() => {
+        stop = null;
+      });
+      void stop.then(() => socket.destroy());
+    });
+  };
+  return new Promise((resolve) => {
+    const mark = createServer(answer);
+    mark.maxConnections = 16;
     mark.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'EADDRINUSE'));
     mark.listen(markOf(dataDirectory), () => {
       mark.unref();

@@ -157,6 +157,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
     lagHistoryRetentionMs: read.duration('lag_history_retention', 1000, longestRetentionMs),
     lostWalLimitBytes: read.size('lost_wal_limit'),
     manageSlots: read.boolean('manage_slots'),
+    handoverOnStop: read.boolean('handover_on_stop'),
     logLevel,
     logFormat: read.choice('log_format', logFormats) ?? 'auto',
     clusterName: readClusterName(read),

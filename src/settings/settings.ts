@@ -44,6 +44,8 @@ export interface Settings {
   readonly lostWalLimitBytes: number;
   /** Replication slots for every other node on this server, and one for this node on every other. */
   readonly manageSlots: boolean;
+  /** A master hands over before systemd stops its server's unit. */
+  readonly handoverOnStop: boolean;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
   /** '' = none. */
@@ -84,6 +86,7 @@ export type SettingName =
   | 'event_command'
   | 'start_command'
   | 'stop_command'
+  | 'handover_on_stop'
   | 'clone_command'
   | 'command_timeout'
   | 'startup_grace'
@@ -212,14 +215,19 @@ export const definitions: readonly Definition[] = [
     name: 'start_command',
     fallback: '',
     value: 'COMMAND',
-    meaning:
-      'shell command that starts the server, for servers that systemd or pg_ctlcluster runs (default pg_ctl)',
+    meaning: "shell command that starts the server (default: the server's systemd unit, or else pg_ctl)",
   },
   {
     name: 'stop_command',
     fallback: '',
     value: 'COMMAND',
     meaning: 'shell command that stops the server (default pg_ctl)',
+  },
+  {
+    name: 'handover_on_stop',
+    fallback: 'off',
+    value: 'on|off',
+    meaning: "switch over before systemd stops the master's unit, as for a reboot or a package upgrade",
   },
   {
     name: 'clone_command',

@@ -1,5 +1,6 @@
 /** The shape of `pgkeeper status --json`. Users rely on it: never rename or remove a key. */
 import type { GateState } from '../../core/model/types.js';
+import type { HostCondition } from '../../postgres/host-notices.js';
 import type { SyncMode } from './cluster-poll.js';
 import type { SyncSet } from './sync-set.js';
 
@@ -31,6 +32,8 @@ export interface NodeStatus {
   readonly worker: boolean;
   /** The worker's report on the disks of the data directory and pg_wal. Null if they are fine. */
   readonly disk: 'stalled' | 'full' | null;
+  /** The worker's report on the server's program and systemd unit. Empty if they are fine. */
+  readonly host_conditions: readonly HostCondition[];
   /** The commit gate. Null without the module, for a witness and for an unreachable node. */
   readonly gate: GateState | null;
   /** The settings whose new values need a restart. Null for a witness and for an unreachable node. */

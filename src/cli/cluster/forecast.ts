@@ -33,6 +33,7 @@ import {
 } from './cluster-poll.js';
 import { durabilityOf, lagBlockOf, strictWithoutSync, syncModeOf } from './durability.js';
 import { heldCommitsOf } from './held-commits.js';
+import { hostFindings } from './host-findings.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 import { isOfReplay, type Obstacle, obstaclesOf, obstacleText } from './obstacles.js';
@@ -156,7 +157,7 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
     outage: first === undefined ? null : outageOf(cluster, first, active.length),
     warnings: [
       others.flatMap(({ voter }) => (voter.kind === 'node' && missingCommitsText(cluster, voter.name)) || []),
-      [...heldCommitsOf(cluster), strictWithoutSync(cluster) ?? []]
+      [...hostFindings(cluster), ...heldCommitsOf(cluster), strictWithoutSync(cluster) ?? []]
         .flat()
         .map(({ text, mend }) => `${text}; ${mend}`),
       obstacles.filter(({ blocks }) => !blocks).map(obstacleText),

@@ -165,7 +165,7 @@ function endOf(path: string): string {
 }
 
 /** Finds the data directory of the local server that `conninfo` points to, or returns null. */
-function localDirectory(conninfo: string): DataDirectory | null {
+export function localDirectory(conninfo: string): DataDirectory | null {
   const { port } = targetOf(conninfo);
   for (const place of places()) {
     const directory = readDataDirectory(place);

@@ -64,6 +64,8 @@ export interface Answered {
   readonly durability?: Durability | null;
   /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
+  /** The same for the server's program and unit (postgres/host-notices.ts). */
+  readonly hostNotices?: readonly string[];
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
   readonly hasLogicalSlots?: boolean;
@@ -83,6 +85,8 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
+  (select json_agg(a.application_name) from pg_stat_activity a
+   where a.application_name like 'pgkeeper host %' and ${isWorkerSql}) as host_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
       extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
    from pg_stat_activity a where a.application_name like 'pgk %' and ${isWorkerSql}) as workers,
@@ -111,6 +115,7 @@ interface DetailsRow {
   readonly has_logical_slots: boolean;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
   readonly disk_notices: readonly string[] | null;
+  readonly host_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
   readonly holder: string | null;
   readonly obstacle_facts: ObstacleFacts;
@@ -199,6 +204,7 @@ async function readDetails(
     pendingRestart: details.pending_restart,
     hasLogicalSlots: details.has_logical_slots,
     diskNotices: details.disk_notices ?? [],
+    hostNotices: details.host_notices ?? [],
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

@@ -9,6 +9,7 @@ import { diskFindings } from './disk-findings.js';
 import { degradeWaitOf, strictWaitOf, strictWithoutSync } from './durability.js';
 import type { Forecast } from './forecast.js';
 import { gateTroubles } from './gate-findings.js';
+import { hostFindings } from './host-findings.js';
 import { neverPromoted } from './never-promoted.js';
 import { obstacleText } from './obstacles.js';
 import { twoNodesText } from './quorum.js';
@@ -34,7 +35,7 @@ export function warningsOf(
     if (!node.reachable) warnings.push(`${node.name} cannot be reached from here: ${node.error}`);
     else if (!node.worker && node.role !== 'witness') warnings.push(`${node.name} has no running worker`);
   }
-  for (const { text, mend } of [...diskFindings(cluster), ...gateTroubles(cluster)])
+  for (const { text, mend } of [...diskFindings(cluster), ...hostFindings(cluster), ...gateTroubles(cluster)])
     warnings.push(`${text}; ${mend}`);
   for (const obstacle of obstacles)
     if (obstacle.blocks) warnings.push(`failover is blocked: ${obstacleText(obstacle)}`);

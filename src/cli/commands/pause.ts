@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { pauseOf } from '../../core/model/plan.js';
-import { parseDuration } from '../../text/duration.js';
+import { formatDuration, parseDuration } from '../../text/duration.js';
 import { answered, pollCluster } from '../cluster/cluster-poll.js';
 import { readWorkerActivity, untilWorkerHasPolled } from '../cluster/master-worker-polls.js';
 import { onMaster } from '../cluster/on-master.js';
@@ -57,39 +57,49 @@ async function knownTo(session: Session): Promise<{ readonly knows: number; read
   return { knows: knowing.length, voters: voters.length };
 }
 
+export interface Paused {
+  readonly changed: boolean;
+  readonly known_to: number;
+  readonly voters: number;
+  /** The master's worker was seen to act on the pause. */
+  readonly confirmed: boolean;
+}
+
+/** `session` is on the master. */
+export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
+  const changed = await call(session.client, 'pgkeeper.pause()');
+  for (const until = performance.now() + timeoutMs; ; await delay(pollMs)) {
+    const { knows, voters } = await knownTo(session);
+    if (knows * 2 > voters) {
+      // Until the worker has acted on the pause, its guard would kill the master if the worker stopped.
+      const confirmed = await untilWorkerHasPolled(() => readWorkerActivity(session.client)).catch(
+        () => false,
+      );
+      return { changed, known_to: knows, voters, confirmed };
+    }
+    if (performance.now() > until)
+      throw new CommandFailure(
+        exitCodes.timeout,
+        `the pause is written, but only ${knows} of ${voters} voters have stored it after ${formatDuration(timeoutMs)}`,
+        [
+          'The pause takes effect once a majority has stored it. pgkeeper status shows which voters are missing.',
+        ],
+      );
+  }
+}
+
 export async function runPause(options: PauseOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
-  return onMaster(conninfoOf(options), async (session) => {
-    const changed = await call(session.client, 'pgkeeper.pause()');
-    const until = performance.now() + timeoutMs;
-    for (;;) {
-      const { knows, voters } = await knownTo(session);
-      if (knows * 2 > voters) {
-        // Until the worker has acted on the pause, its guard would kill the master if the worker stopped.
-        const confirmed = await untilWorkerHasPolled(() => readWorkerActivity(session.client)).catch(
-          () => false,
-        );
-        if (options.json === true) printJson({ paused: true, changed, known_to: knows, voters, confirmed });
-        say(
-          `${changed ? 'the cluster is paused' : 'the cluster was paused already'}; ${knows} of ${voters} voters have stored the pause. Automatic failover is off until pgkeeper resume`,
-        );
-        if (!confirmed)
-          say(
-            "warning: the master's worker was not seen to act on the pause. If it runs, see pgkeeper status before you stop it: its guard may still kill the master",
-          );
-        return exitCodes.done;
-      }
-      if (performance.now() > until)
-        throw new CommandFailure(
-          exitCodes.timeout,
-          `the pause is written, but only ${knows} of ${voters} voters have stored it after ${options.timeout}`,
-          [
-            'The pause takes effect once a majority has stored it. pgkeeper status shows which voters are missing.',
-          ],
-        );
-      await delay(pollMs);
-    }
-  });
+  const paused = await onMaster(conninfoOf(options), (session) => pauseCluster(session, timeoutMs));
+  if (options.json === true) printJson({ paused: true, ...paused });
+  say(
+    `${paused.changed ? 'the cluster is paused' : 'the cluster was paused already'}; ${paused.known_to} of ${paused.voters} voters have stored the pause. Automatic failover is off until pgkeeper resume`,
+  );
+  if (!paused.confirmed)
+    say(
+      "warning: the master's worker was not seen to act on the pause. If it runs, see pgkeeper status before you stop it: its guard may still kill the master",
+    );
+  return exitCodes.done;
 }
 
 export async function runResume(options: ResumeOptions): Promise<ExitCode> {

@@ -22,6 +22,7 @@ import {
 import type { ClusterStatus, NodeStatus } from '../cluster/cluster-status.js';
 import { diskTroubleOf } from '../cluster/disk-findings.js';
 import { forecastOf } from '../cluster/forecast.js';
+import { hostConditionsOf } from '../cluster/host-findings.js';
 import { quorumOf } from '../cluster/quorum.js';
 import { replicaStatuses } from '../cluster/replica-status.js';
 import { pollFromAnywhere, pollWithFallback, sayNotes } from '../cluster/server-down.js';
@@ -93,6 +94,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     heard_of_master: isWitness || poll === null ? null : lastContact(cluster.registry, poll),
     worker: !isWitness && state !== null,
     disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
+    host_conditions: hostConditionsOf(cluster, voter.name),
     gate: isWitness ? null : (observation?.gate?.state ?? null),
     pending_restart: isWitness || poll === null ? null : (poll.pendingRestart ?? []),
     error: node.poll.kind === 'silent' ? failureText(node.poll.failure) : null,

@@ -3,6 +3,7 @@ import type { DecisionTally } from '../../http/metrics/decision-tally.js';
 import { metricsRoute } from '../../http/metrics/metrics-route.js';
 import { roleChecks } from '../../http/role-checks.js';
 import type { NodeSource, Routes } from '../../http/route.js';
+import type { HostCondition } from '../../postgres/host-notices.js';
 import { serverFiguresReader } from '../../postgres/server-figures.js';
 import type { Settings } from '../../settings/settings.js';
 import type { NodeAddress } from './any-node.js';
@@ -15,6 +16,7 @@ export { listen } from '../../http/listener.js';
 export interface RouteSources extends NodeSource {
   readonly settings: () => Settings;
   readonly tally: DecisionTally;
+  readonly hostConditions: () => readonly HostCondition[];
   /** The other registered nodes, those that answer first. */
   readonly otherNodes: () => readonly NodeAddress[];
 }
@@ -26,7 +28,7 @@ export function routesOf(sources: RouteSources): Routes {
     ...roleChecks(sources),
     ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
     ...dashboardRoutes(sources, snapshot, () => serversOf(sources)),
-    ['/metrics', metricsRoute(sources, sources.tally, figures)],
+    ['/metrics', metricsRoute(sources, sources.tally, figures, sources.hostConditions)],
   ]);
 }
 

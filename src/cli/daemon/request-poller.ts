@@ -7,7 +7,7 @@ const busyMs = 500;
 const busyForMs = 60_000;
 
 export interface RequestPollerOptions {
-  /** False while an election is near. */
+  /** False during an election, and while the server is down. */
   readonly mayRun: () => boolean;
   /** Null if the session is busy. */
   readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void> | null;

@@ -1,6 +1,6 @@
 /**
  * Restarts the local server when `pgkeeper restart` asks for it. The core is not involved: it sees a clean
- * stop and a start, exactly as if an operator had run pg_ctl.
+ * stop and a start, exactly as if an operator had run pg_ctl. Also takes the requests of `pgkeeper stop`.
  */
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
@@ -15,7 +15,10 @@ import type { WorkerView } from '../../worker/worker.js';
 
 export interface RestartServiceOptions {
   readonly view: () => WorkerView;
+  readonly isReplaced: () => boolean;
   readonly restart: () => Promise<void>;
+  /** Leaves the cluster and stops the server. Throws if it cannot. */
+  readonly stop: (endsPause: boolean) => void;
   readonly ownConninfo: () => string;
   /** The other nodes show a failure, because the local server may be down then. */
   readonly otherConninfos: () => readonly string[];
@@ -23,10 +26,19 @@ export interface RestartServiceOptions {
 }
 
 /** Why the worker does not restart its server now, or null. */
-export function restartRefusal(kind: RestartRequest['kind'], view: WorkerView): string | null {
-  if (kind === 'probe') return null;
+export function restartRefusal(
+  kind: RestartRequest['kind'],
+  view: WorkerView,
+  isReplaced = false,
+): string | null {
+  if (kind === 'probe' || kind === 'probe-stop') return null;
   if (view.masterLeaves) return 'a switchover is under way';
-  const fits = kind === 'master' ? view.state.startsWith('master:') : view.state === 'standby:connected';
+  if (kind === 'stop' || kind === 'stop-resume') return null;
+  // A standby whose program was replaced may be unable to stream until it is restarted.
+  const isStandby = isReplaced
+    ? /^standby:(?!electing)/.test(view.state)
+    : view.state === 'standby:connected';
+  const fits = kind === 'master' ? view.state.startsWith('master:') : isStandby;
   return fits ? null : `its state is ${view.state} now`;
 }
 
@@ -42,7 +54,7 @@ export class RestartService {
 
   /** Reads the requests on the local server. Returns true if there is one. It does not wait for a restart. */
   async poll(client: pg.Client): Promise<boolean> {
-    const requests = await readRequests(client);
+    const requests = (await readRequests(client)).filter(({ kind }) => kind !== 'start');
     const fresh = requests.filter(({ token }) => !this.#handled.includes(token));
     this.#handled = requests.map(({ token }) => token);
     for (const request of fresh) this.#handle(request);
@@ -55,14 +67,28 @@ export class RestartService {
   }
 
   #handle({ kind, token }: RestartRequest): void {
-    const { view, ownConninfo } = this.#options;
-    const refusal = this.#running === null ? restartRefusal(kind, view()) : 'it is restarting already';
+    const { view, ownConninfo, isReplaced } = this.#options;
+    const refusal =
+      this.#running === null ? restartRefusal(kind, view(), isReplaced()) : 'it is restarting already';
     if (refusal !== null) this.#answer([ownConninfo()], token, { verdict: 'refused', detail: refusal });
-    else if (kind === 'probe') this.#answer([ownConninfo()], token, { verdict: 'ready', detail: 'ready' });
+    else if (kind === 'probe' || kind === 'probe-stop')
+      this.#answer([ownConninfo()], token, { verdict: 'ready', detail: 'ready' });
+    else if (kind === 'stop' || kind === 'stop-resume') this.#stop(token, kind === 'stop-resume');
     else
       this.#running = this.#restart(token).finally(() => {
         this.#running = null;
       });
+  }
+
+  #stop(token: string, endsPause: boolean): void {
+    try {
+      this.#options.stop(endsPause);
+    } catch (error) {
+      this.#answer([this.#options.ownConninfo()], token, {
+        verdict: 'failed',
+        detail: maskedMessageOf(error),
+      });
+    }
   }
 
   async #restart(token: string): Promise<void> {

@@ -94,7 +94,7 @@ export class WorkerUpkeep {
       onReload: () => options.onAnswer(true),
     });
     this.#requests = new RequestPoller({
-      mayRun: () => isCalm(this.#view) && this.#view.nodes > 0,
+      mayRun: () => takesRequests(this.#view),
       withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
       poll: async (client) => (await options.pollRequests(client)) === true,
     });
@@ -311,6 +311,11 @@ function isCalm({ state, hasRole, masterLeaves }: WorkerView): boolean {
     !masterLeaves &&
     /^(master:.*|standby:(connected|ready)|replica:(?!promoted).*|maintenance)$/.test(state)
   );
+}
+
+/** `pgkeeper stop` asks the standbys when their master is down already. */
+function takesRequests({ state, hasRole, masterLeaves, nodes }: WorkerView): boolean {
+  return hasRole && nodes > 0 && !masterLeaves && !/^(unreachable|rejoining|standby:electing)$/.test(state);
 }
 
 function levelOf(action: SlotAction): 'debug' | 'info' | 'warn' {

@@ -2,8 +2,10 @@
  * `pgkeeper worker`: wires the settings, the core and the adapters together, and handles signals. It contains
  * none of the worker's decisions.
  */
+import { once } from 'node:events';
 import { setFlagsFromString } from 'node:v8';
 import { slotNameOf } from '../../core/formats/slot-names.js';
+import type { Note } from '../../core/model/reasons.js';
 import { type CoreSettings, pollDeadlineMs, startupPolls } from '../../core/model/types.js';
 import { DecisionTally } from '../../http/metrics/decision-tally.js';
 import { goOnWithoutReader, lineStyleOf } from '../../log-lines.js';
@@ -24,9 +26,11 @@ import { logWriter } from '../../process/disk/log-relay.js';
 import { GuardLink } from '../../process/guard/guard-link.js';
 import { CommandHooks, type HookContext, runHook } from '../../process/hook.js';
 import { LocalServer } from '../../process/own-server.js';
-import { createServerControl } from '../../process/server-control.js';
-import { ServiceManager } from '../../process/service-manager.js';
+import { createServerControl, type ServerControl } from '../../process/server-control.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
+import { isMarkedStopped, markStopped } from '../../process/stop-mark.js';
+import { ServerUnit } from '../../process/systemd/server-unit.js';
+import { ServiceManager } from '../../process/systemd/service-manager.js';
 import { WalTail } from '../../process/wal-tail.js';
 import { type Heard, type LoadedSettings, type LoadRequest, loadSettings } from '../../settings/load.js';
 import { coreSettingsOf, type Settings } from '../../settings/settings.js';
@@ -37,12 +41,16 @@ import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes
 import { programVersion } from '../terminal/version.js';
 import { refuseWrongPlace } from './duplicate-name.js';
 import { EventHook } from './event-hook.js';
+import { HostWatch } from './host-watch.js';
 import { HttpService } from './http-service.js';
 import { RestartService } from './restart-service.js';
 import { RoleHook } from './role-hook.js';
 import { shownSettings } from './shown-settings.js';
+import { finishClusterStart, type StoppedNode, stopForCluster, untilClusterStarts } from './stopped-node.js';
 import { handOver } from './switchover-at-stop.js';
+import { beforeUnitStop } from './unit-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
+import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
 
 /** Closing the sessions takes a moment, but a hung server must not keep the worker from exiting. */
 const stopBoundMs = 3000;
@@ -61,24 +69,126 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   // Otherwise V8 discards the bytecode of rarely used code, such as an election, and has to compile it again
   // during a failover.
   setFlagsFromString('--no-flush-bytecode');
-  const loaded = await loadSettings({ ...request, finishesCopies: true });
-  const settings = usableSettings(loaded);
-  if (!(await claimDataDirectory(settings.dataDirectory ?? '')))
+  let loaded = await loadSettings({ ...request, finishesCopies: true });
+  let settings = usableSettings(loaded);
+  const dataDirectory = settings.dataDirectory ?? '';
+  let daemon: Daemon | null = null;
+  if (!(await claimDataDirectory(dataDirectory, async () => daemon?.beforeUnitStop())))
     throw new CommandFailure(
       exitCodes.refused,
       `another worker runs for ${settings.dataDirectory} on this host`,
       ['To start this one instead, stop that one first (systemctl stop pgkeeper).'],
     );
   await refuseWrongPlace(loaded, settings);
-  const daemon = new Daemon(request, loaded, settings, handover);
-  return daemon.run();
+  const host = hostOf(
+    () => daemon?.settings ?? settings,
+    (note) => daemon?.note(note),
+  );
+  let stopsServer = false;
+  for (;;) {
+    if (isMarkedStopped(dataDirectory)) {
+      if (!(await whileStopped(host, settings, stopsServer))) return exitCodes.done;
+      loaded = await loadSettings({ ...request, finishesCopies: true });
+      settings = usableSettings(loaded);
+    }
+    daemon = new Daemon(request, loaded, host, settings, handover);
+    const outcome = await daemon.run();
+    if (outcome !== 'cluster-stops') return outcome;
+    settings = daemon.settings;
+    daemon = null;
+    stopsServer = true;
+  }
 }
+
+/** What outlasts a stop of the cluster. */
+interface Host {
+  readonly logger: Logger;
+  readonly service: ServiceManager;
+  readonly unit: ServerUnit;
+  readonly control: ServerControl;
+}
+
+function hostOf(settings: () => Settings, onNote: (note: Note) => void): Host {
+  const { logLevel, nodeName } = settings();
+  const dataDirectory = (): string => settings().dataDirectory ?? '';
+  const logger = createLogger(
+    logLevel,
+    nodeName,
+    () => lineStyleOf(settings().logFormat),
+    logWriter(dataDirectory()),
+  );
+  const unit = new ServerUnit({
+    dataDirectory,
+    obeysStop: true,
+    hasStopCommand: () => settings().stopCommand !== '',
+  });
+  const control = createServerControl({
+    dataDirectory,
+    unit,
+    binDirectory: () => settings().binDirectory,
+    startCommand: () => settings().startCommand,
+    stopCommand: () => settings().stopCommand,
+    cloneCommand: () => ({ text: settings().cloneCommand, nodeName }),
+    lostWalLimitBytes: () => settings().lostWalLimitBytes,
+    onNote,
+  });
+  goOnWithoutReader();
+  const crash = (error: unknown): void => {
+    const stack = error instanceof Error ? error.stack : String(error);
+    logger.fatal({ error: stack }, 'worker crashes: an invariant is broken');
+    process.exit(exitCodes.failed);
+  };
+  process.on('uncaughtException', crash);
+  process.on('unhandledRejection', crash);
+  return {
+    logger,
+    unit,
+    control,
+    service: new ServiceManager(process.env, (message) => logger.warn(message)),
+  };
+}
+
+const stopSignals = ['SIGTERM', 'SIGINT'] as const;
+
+/** Resolves with true when the cluster starts again, and with false when a signal ends the worker. */
+async function whileStopped(host: Host, settings: Settings, stopsServer: boolean): Promise<boolean> {
+  const { service, control, logger } = host;
+  const { nodeName } = settings;
+  const node: StoppedNode = { nodeName, dataDirectory: settings.dataDirectory ?? '', control, logger };
+  process.title = `pg_keeper: ${nodeName} (stopped)`;
+  service.status(`${nodeName} (stopped by pgkeeper stop)`);
+  service.ready();
+  if (service.watchdogMs !== null) service.setWatchdog(service.watchdogMs);
+  const endWatch = service.watch(() => true);
+  const listening = new AbortController();
+  const signalled = stopSignals.map((name) =>
+    once(process, name, { signal: listening.signal }).then(
+      () => false,
+      () => false,
+    ),
+  );
+  const started = async (): Promise<boolean> => {
+    if (stopsServer) await stopForCluster(node);
+    await untilClusterStarts(node);
+    return true;
+  };
+  try {
+    return await Promise.race([started(), ...signalled]);
+  } finally {
+    listening.abort();
+    endWatch();
+  }
+}
+
+type Outcome = ExitCode | 'cluster-stops';
 
 class Daemon {
   readonly #request: LoadRequest;
   readonly #logger: Logger;
   readonly #worker: Worker;
+  readonly #host: Host;
   readonly #service: ServiceManager;
+  readonly #hostWatch: HostWatch;
   readonly #upkeep: WorkerUpkeep;
   readonly #http: HttpService;
   readonly #roleHook: RoleHook;
@@ -105,18 +215,32 @@ class Daemon {
   readonly #handover: boolean;
   #told = false;
   #loggedNotes: readonly string[] = [];
-  #end: (code: ExitCode) => void = () => undefined;
+  #end: (outcome: Outcome) => void = () => undefined;
 
-  constructor(request: LoadRequest, loaded: LoadedSettings, settings: Settings, handover: boolean) {
+  constructor(
+    request: LoadRequest,
+    loaded: LoadedSettings,
+    host: Host,
+    settings: Settings,
+    handover: boolean,
+  ) {
     this.#request = request;
     this.#handover = handover;
     this.#settings = settings;
     this.#core = coreSettingsOf(settings);
     this.#hear(loaded);
-    const write = logWriter(settings.dataDirectory ?? '');
-    const style = () => lineStyleOf(this.#settings.logFormat);
-    this.#logger = createLogger(settings.logLevel, settings.nodeName, style, write);
-    this.#service = new ServiceManager(process.env, (message) => this.#logger.warn(message));
+    this.#host = host;
+    this.#logger = host.logger;
+    this.#service = host.service;
+    const { nodeName, ownConninfo } = settings;
+    this.#hostWatch = new HostWatch({
+      ...host,
+      nodeName,
+      ownConninfo,
+      dataDirectory: settings.dataDirectory ?? '',
+      otherConninfos: () =>
+        host.control.nodes().flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo])),
+    });
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
       sources: request,
@@ -160,15 +284,34 @@ class Daemon {
         tally: this.#tally,
         settings: () => this.#settings,
         otherNodes: () => this.#worker.otherNodes(),
+        hostConditions: () => this.#hostWatch.conditions,
       },
       this.#logger,
     );
     this.#logNewNotes(loaded);
     const { watchdogMs } = this.#service;
-    if (watchdogMs !== null && watchdogMs > settings.leaseTtlMs / 2)
+    if (watchdogMs !== null && watchdogMs !== shippedWatchdogMs && watchdogMs > settings.leaseTtlMs / 2)
       this.#logger.warn(
         `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a hung worker would cause a failover`,
       );
+  }
+
+  get settings(): Settings {
+    return this.#settings;
+  }
+
+  note(note: Note): void {
+    this.#worker.note(note);
+  }
+
+  beforeUnitStop(): Promise<void> {
+    return beforeUnitStop({
+      ...this.#host,
+      settings: () => this.#settings,
+      isMaster: () => this.#shownState.startsWith('master:'),
+      watch: this.#hostWatch,
+      log: (message) => this.#logger.info(message),
+    }).catch((error: unknown) => this.#logger.warn(String(error)));
   }
 
   #ports(emit: Emit): Ports {
@@ -176,21 +319,15 @@ class Daemon {
     const deadlineMs = () => pollDeadlineMs(this.#core);
     const dataDirectory = () => this.#settings.dataDirectory ?? '';
     const walTail = new WalTail(dataDirectory());
-    const control = createServerControl({
-      dataDirectory,
-      binDirectory: () => this.#settings.binDirectory,
-      startCommand: () => this.#settings.startCommand,
-      stopCommand: () => this.#settings.stopCommand,
-      cloneCommand: () => ({ text: this.#settings.cloneCommand, nodeName }),
-      lostWalLimitBytes: () => this.#settings.lostWalLimitBytes,
-      onNote: (note) => emit({ kind: 'note', ...note }),
-    });
+    const { control } = this.#host;
     const disk = new Disk(dataDirectory(), true);
     const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
     this.#diskProbe = this.#probeOf(disk, server, emit);
     this.#restarts = new RestartService({
       view: () => this.#upkeep.view,
       restart: () => control.restart(restartBoundMs),
+      stop: (endsPause) => this.#stopForCluster(endsPause),
+      isReplaced: () => this.#hostWatch.conditions.includes('replaced'),
       ownConninfo: () => ownConninfo,
       otherConninfos: () =>
         server.nodes().flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo])),
@@ -282,51 +419,63 @@ class Daemon {
     });
   }
 
-  run(): Promise<ExitCode> {
+  /** Without a pause, the guard would kill a master whose worker has left. */
+  #stopForCluster(endsPause: boolean): void {
+    if (this.#shownState.startsWith('master:') && !this.#worker.view().isPaused)
+      throw new Error('the cluster is not paused');
+    markStopped(this.#settings.dataDirectory ?? '', endsPause);
+    this.#end('cluster-stops');
+  }
+
+  run(): Promise<Outcome> {
     return new Promise((resolve) => {
-      const end = (code: ExitCode) => {
+      const end = (outcome: Outcome) => {
         if (this.#stopping) return;
         this.#stopping = true;
         this.#upkeep.stop();
         this.#durabilityNotice.stop();
+        this.#hostWatch.stop();
         this.#http.configure(null);
         this.#diskProbe?.stop();
-        endWatch();
+        const goesOn = outcome === 'cluster-stops';
+        if (!goesOn) endWatch();
+        const ended = (): void => {
+          endWatch();
+          if (goesOn) for (const signal of stopSignals) process.off(signal, onSignal);
+          process.off('SIGHUP', onHangUp);
+          resolve(goesOn && this.#told ? exitCodes.done : outcome);
+        };
         const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
-        Promise.race([Promise.all([this.#stopWorker(), this.#service.stopping()]), bound]).then(
-          () => resolve(code),
-          () => resolve(code),
-        );
+        const stopped = Promise.all([this.#stopWorker(), goesOn || this.#service.stopping()]);
+        Promise.race([stopped, bound]).then(ended, ended);
       };
       this.#end = end;
-      for (const signal of ['SIGTERM', 'SIGINT'] as const)
-        process.on(signal, () => {
-          this.#logger.info({ signal }, `worker stops: ${signal}`);
-          // A second signal does not wait.
-          const first = !this.#told;
-          this.#told = true;
-          if (this.#handover && first) void this.#handOver().then(() => end(exitCodes.done));
-          else end(exitCodes.done);
-        });
-      process.on('SIGHUP', () => {
+      const onSignal = (signal: NodeJS.Signals): void => {
+        this.#logger.info({ signal }, `worker stops: ${signal}`);
+        // A second signal does not wait.
+        const first = !this.#told;
+        this.#told = true;
+        if (this.#handover && first) void this.#handOver().then(() => end(exitCodes.done));
+        else end(exitCodes.done);
+      };
+      const onHangUp = (): void => {
         this.#service.reloading();
         this.#reload(() => this.#service.reloaded());
-      });
-      goOnWithoutReader();
-      const crash = (error: unknown) => {
-        const stack = error instanceof Error ? error.stack : String(error);
-        this.#logger.fatal({ error: stack }, 'worker crashes: an invariant is broken');
-        process.exit(exitCodes.failed);
       };
-      process.on('uncaughtException', crash);
-      process.on('unhandledRejection', crash);
+      for (const signal of stopSignals) process.on(signal, onSignal);
+      process.on('SIGHUP', onHangUp);
       this.#logger.info(shownSettings(this.#settings), `settings: T = ${this.#failoverMs()} ms`);
       this.#worker.start();
       this.#upkeep.start();
       this.#durabilityNotice.start();
       this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
-      const endWatch = this.#service.watch(() => this.#worker.takesTurns());
+      void this.#hostWatch.start();
+      const { dataDirectory, ownConninfo } = this.#settings;
+      void finishClusterStart(dataDirectory ?? '', ownConninfo, () =>
+        this.#stopping ? null : this.#shownState,
+      );
+      const endWatch = this.#service.watch(() => this.#stopping || this.#worker.takesTurns());
       setTimeout(() => this.#service.ready(), readyBoundMs).unref();
     });
   }
@@ -360,6 +509,14 @@ class Daemon {
     process.title = `pg_keeper: ${text}`;
     this.#service.status(text);
     if (hasRole) this.#service.ready();
+    this.#fitWatchdog();
+  }
+
+  #fitWatchdog(): void {
+    const { watchdogMs } = this.#service;
+    const isMaster = this.#shownState.startsWith('master:');
+    if (watchdogMs !== null)
+      this.#service.setWatchdog(watchdogTimeMs(watchdogMs, this.#settings.leaseTtlMs, isMaster));
   }
 
   async #endUnlessSeen(): Promise<void> {
@@ -421,6 +578,7 @@ class Daemon {
     this.#logger.level = next.logLevel;
     this.#logger.info(shownSettings(next), 'settings changed');
     this.#worker.changeSettings(this.#core);
+    this.#fitWatchdog();
     this.#upkeep.soon();
   }
 }

@@ -3,7 +3,7 @@ import type { ServerFigures } from '../../core/model/server-figures.js';
 import { type Answer, type NodeSource, type Route, textAnswer } from '../route.js';
 import { sharedRead } from '../shared-read.js';
 import type { DecisionTally } from './decision-tally.js';
-import { addNodeMetrics } from './node-metrics.js';
+import { addHostMetrics, addNodeMetrics } from './node-metrics.js';
 import { addPatroniMetrics } from './patroni-metrics.js';
 import { Scrape } from './scrape.js';
 import { WorkerMetrics } from './worker-metrics.js';
@@ -16,6 +16,7 @@ export function metricsRoute(
   source: NodeSource,
   tally: DecisionTally,
   readFigures: () => Promise<ServerFigures>,
+  hostConditions: () => readonly string[] = () => [],
 ): Route {
   const worker = new WorkerMetrics(tally, source.version);
   const latestFigures = sharedRead(readFigures, figuresKeepMs);
@@ -41,6 +42,7 @@ export function metricsRoute(
         'Whether the local server answered the query of this scrape.',
         figures !== null,
       );
+      addHostMetrics(scrape, hostConditions());
       worker.addTo(scrape);
     }
     const { registry } = scrape;

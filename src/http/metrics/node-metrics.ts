@@ -16,6 +16,24 @@ export function addNodeMetrics(scrape: Scrape, view: NodeView, figures: ServerFi
   if (figures !== null) addFigures(scrape, figures);
 }
 
+export function addHostMetrics(scrape: Scrape, conditions: readonly string[]): void {
+  scrape.gauge(
+    'server_program_replaced',
+    'Whether the program of the running server was replaced on disk.',
+    conditions.includes('replaced'),
+  );
+  scrape.gauge(
+    'server_outside_unit',
+    'Whether the server runs outside its systemd unit.',
+    conditions.includes('outside'),
+  );
+  scrape.gauge(
+    'server_unit_stopped',
+    "Whether root or the package manager has stopped the server's unit.",
+    conditions.includes('stopped'),
+  );
+}
+
 function addRole(scrape: Scrape, view: NodeView): void {
   scrape.gauge('is_master', 'Whether this node holds the lease and acknowledges commits.', view.isPrimary);
   scrape.gauge('is_standby', 'Whether this node is a standby that is fit for reads.', view.isReplica);

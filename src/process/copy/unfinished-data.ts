@@ -49,13 +49,13 @@ export function oldFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-old');
 }
 
-function placesOf(dataDirectory: string): readonly [string, string] {
+export function unfinishedPlaces(dataDirectory: string): readonly [string, string] {
   return [besideOf(dataDirectory, 'pgkeeper-unfinished'), join(dataDirectory, 'pgkeeper.unfinished')];
 }
 
 /** The marker is durable when this returns. */
 export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
-  const [beside, inside] = placesOf(dataDirectory);
+  const [beside, inside] = unfinishedPlaces(dataDirectory);
   const text = `${JSON.stringify(mark)}\n`;
   try {
     replaceFile(beside, text);
@@ -69,7 +69,7 @@ export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
 }
 
 export function clearUnfinished(dataDirectory: string): void {
-  for (const place of placesOf(dataDirectory)) {
+  for (const place of unfinishedPlaces(dataDirectory)) {
     try {
       rmSync(place, { force: true });
     } catch {
@@ -80,7 +80,7 @@ export function clearUnfinished(dataDirectory: string): void {
 
 /** Null if the data are complete. An unreadable marker still counts as a marker. */
 export function readUnfinished(dataDirectory: string): Unfinished | null {
-  const place = placesOf(dataDirectory).find((path) => existsSync(path) && statSync(path).size > 0);
+  const place = unfinishedPlaces(dataDirectory).find((path) => existsSync(path) && statSync(path).size > 0);
   if (place === undefined) return null;
   try {
     return JSON.parse(readFileSync(place, 'utf8')) as Unfinished;

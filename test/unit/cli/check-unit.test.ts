@@ -2,13 +2,8 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import {
-  debianUnit,
-  judgeUnit,
-  type ServerUnit,
-  shownUnit,
-  unitInCgroup,
-} from '../../../src/cli/commands/check/unit.js';
+import { judgeUnit, type ServerUnit, shownUnit } from '../../../src/cli/commands/check/unit.js';
+import { debianUnit, unitInCgroup } from '../../../src/process/systemd/installed-units.js';
 
 const debian = 'postgresql@15-main.service';
 const data = '/var/lib/postgresql/15/main';

@@ -8,6 +8,7 @@ import { diskFindings } from '../../cluster/disk-findings.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { leftSlotFindings, tryLogicalPoll } from '../../cluster/frozen-slots.js';
 import { gateFindings } from '../../cluster/gate-findings.js';
+import { hostFindings, isReplaced } from '../../cluster/host-findings.js';
 import { logicalFindings, pollLogical } from '../../cluster/logical-findings.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import { connect, type Session } from '../../connection/session.js';
@@ -84,7 +85,9 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(isRemoved ? leftSlotFindings(ownName, await tryLogicalPoll(session.client), masterSlots) : []),
     ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
     ...peers.failed,
-    ...(cluster === null ? [] : [...diskFindings(cluster), ...gateFindings(cluster)]),
+    ...(cluster === null
+      ? []
+      : [...diskFindings(cluster), ...hostFindings(cluster), ...gateFindings(cluster)]),
     ...(cluster === null ? [] : logicalFindings(await pollLogical(cluster))),
     ...(postmaster === null || settings.dataDirectory === null
       ? []
@@ -96,9 +99,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(cluster === null
       ? []
       : await guardFindings(postmaster, own, settings.dataDirectory, cluster.registry)),
-    ...(cluster === null
-      ? []
-      : await unitFindings(postmaster, ownName, settings.dataDirectory, cluster.registry)),
+    ...(cluster === null ? [] : await unitFindings(postmaster, ownName, settings, cluster.registry)),
     ...(cluster === null
       ? unregistered(hasObjects, own)
       : [...ownWorkerFindings(settings, cluster), ...findingsOfCluster(cluster, servers, peers.reach)]),
@@ -203,7 +204,9 @@ async function askPeers(cluster: ClusterPoll): Promise<Peers> {
           try {
             const facts = await factsOf(client, voter.name);
             const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
-            return { facts: [facts], reach: await reachFrom(client, voter.name, others), failed: [] };
+            // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
+            const reach = isReplaced(cluster, voter.name) ? [] : await reachFrom(client, voter.name, others);
+            return { facts: [facts], reach, failed: [] };
           } finally {
             client.end().catch(() => undefined);
           }

@@ -1,13 +1,19 @@
 /**
- * Checks that the server's systemd unit runs `pgkeeper fence-after-boot` first. Otherwise a master whose host
+ * Checks that the worker can start the server in its systemd unit, and that this unit runs `pgkeeper fence-after-boot` first. Otherwise a master whose host
  * lost power is writable after the boot, until its worker runs. Works only on the server's host, and only if
  * this user can see the unit and the postmaster.
  */
-import { existsSync } from 'node:fs';
 import type { Registry } from '../../../core/model/types.js';
 import { readDataDirectory } from '../../../process/data-directory.js';
 import { runProgram } from '../../../process/run-command.js';
+import {
+  debianUnit,
+  installedUnit,
+  systemdRuns,
+  unitInCgroup,
+} from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
+import type { LoadedSettings } from '../../../settings/load.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { shippedFile } from '../../terminal/version.js';
 
@@ -17,15 +23,36 @@ const answerBoundMs = 3000;
 export async function unitFindings(
   postmaster: number | null,
   name: string,
-  dataDirectory: string | null,
+  settings: LoadedSettings,
   registry: Registry,
 ): Promise<readonly Finding[]> {
+  const { dataDirectory } = settings;
   // A single voter cannot have been replaced.
   const isKept = registry.nodes.some((node) => node.name === name) && registry.voters.length > 1;
   if (process.platform !== 'linux' || !isKept || dataDirectory === null) return [];
-  if (postmaster === null || !existsSync('/run/systemd/system')) return [];
+  if (postmaster === null || !systemdRuns()) return [];
   const unit = await unitOf(postmaster, dataDirectory);
-  return unit === null ? [] : [judgeUnit(name, dataDirectory, unit)];
+  if (unit === null) return [];
+  const isInstalled = installedUnit(dataDirectory) !== null;
+  return [judgeUnit(name, dataDirectory, unit), ...ownershipFindings(name, isInstalled, settings)];
+}
+
+function ownershipFindings(node: string, isInstalled: boolean, loaded: LoadedSettings): readonly Finding[] {
+  const warning = (text: string, mend: string): readonly Finding[] => [
+    about('warning', node, 'unit', text, mend),
+  ];
+  if (!isInstalled && loaded.settings?.startCommand === '')
+    return warning(
+      'the worker cannot start this server in its unit, so after its next start systemctl and apt would not control it',
+      'as root on this host:\npgkeeper install-units',
+    );
+  // An operator who has written "off" has chosen.
+  if (isInstalled && loaded.values.get('handover_on_stop')?.source.kind === 'default')
+    return warning(
+      'a reboot or a package upgrade of the master would cost a failover instead of a switchover',
+      'to hand over first:\npgkeeper set pg_keeper.handover_on_stop=on',
+    );
+  return [];
 }
 
 /** A unit as systemd has loaded it. A changed unit file counts only after daemon-reload. */
@@ -38,30 +65,17 @@ export interface ServerUnit {
 }
 
 /**
- * The unit whose main process is the postmaster. A postmaster started by its worker or from a shell belongs
- * to some other unit, which does not start it at boot. Debian's unit is used in that case.
+ * The unit whose main process is the postmaster. A postmaster started by pg_ctl belongs
+ * to some other unit, which does not start it at boot. The installed unit, or Debian's, is used in that case.
  */
 async function unitOf(postmaster: number, dataDirectory: string): Promise<ServerUnit | null> {
   const around = unitInCgroup(textOf(`/proc/${postmaster}/cgroup`));
   const own = around === null ? null : await show(around);
   if (own?.mainPid === postmaster) return own;
   const files = readDataDirectory(dataDirectory);
-  const debian = typeof files === 'string' ? null : debianUnit(files.configFile);
-  return debian === null ? null : show(debian);
-}
-
-/** The service that a process belongs to, from /proc/PID/cgroup of either version; null in a session. */
-export function unitInCgroup(cgroup: string): string | null {
-  const lines = cgroup.split('\n');
-  const path =
-    lines.find((line) => /^\d+:name=systemd:/.test(line)) ?? lines.find((line) => /^0::/.test(line));
-  return path?.split('/').findLast((part) => part.endsWith('.service')) ?? null;
-}
-
-export function debianUnit(configFile: string): string | null {
-  const [, version, cluster] =
-    /^\/etc\/postgresql\/([\d.]+)\/([^/]+)\/postgresql\.conf$/.exec(configFile) ?? [];
-  return version === undefined ? null : `postgresql@${version}-${cluster}.service`;
+  const known =
+    installedUnit(dataDirectory)?.name ?? (typeof files === 'string' ? null : debianUnit(files.configFile));
+  return known === null ? null : show(known);
 }
 
 async function show(unit: string): Promise<ServerUnit | null> {

@@ -4,6 +4,7 @@ import { queryWithDeadline } from '../../../postgres/connect.js';
 import { fileSettingNameSql } from '../../../postgres/file-settings.js';
 import { mayRestartSql } from '../../../postgres/restart-request.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
+import { messageOf } from '../../../text/error-text.js';
 import { parseInteger } from '../../../text/setting-values.js';
 import { grantsHint } from '../../connection/sql-failure.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
@@ -16,6 +17,8 @@ export interface Configuration {
   readonly next: Limits;
   /** Errors in the configuration files, each with its place. */
   readonly errors: readonly string[];
+  /** The library on disk belongs to another minor version than the running server. */
+  readonly lacksPlpgsql: boolean;
 }
 
 interface FileRow {
@@ -63,6 +66,10 @@ export async function readConfiguration(client: pg.Client): Promise<Configuratio
     pending_restart ? (files.findLast((row) => row.name === name)?.setting ?? boot_val) : setting;
   return {
     pending,
+    lacksPlpgsql: await ask('do $$ begin end $$').then(
+      () => false,
+      (error: unknown) => /plpgsql\.so/.test(messageOf(error)),
+    ),
     now: Object.fromEntries(limits.map((row) => [row.name, Number(row.setting)])),
     next: Object.fromEntries(
       limits.map((row) => [row.name, parseInteger(nextOf(row)) ?? Number(row.setting)]),

@@ -29,7 +29,7 @@ export class Nodes {
     return [...this.#conninfos.values()];
   }
 
-  #conninfoOf(name: string): string {
+  conninfoOf(name: string): string {
     const conninfo = this.#conninfos.get(name);
     if (conninfo === undefined) throw new Error(`no connection to ${name}`);
     return conninfo;
@@ -37,7 +37,7 @@ export class Nodes {
 
   on<T>(name: string, work: (client: pg.Client) => Promise<T>): Promise<T> {
     const options = { applicationName: 'pgkeeper', connectTimeoutMs: deadlineMs };
-    return withClient(this.#conninfoOf(name), options, work);
+    return withClient(this.conninfoOf(name), options, work);
   }
 
   /**
@@ -59,11 +59,11 @@ export class Nodes {
     return { cluster: null, answer: null };
   }
 
-  /** Asks whether the node's worker takes restart requests. Null if it does not answer. */
-  probe(name: string): Promise<RestartAnswer | null> {
+  /** Asks whether the node's worker takes requests for a restart, or for a stop. Null if it does not answer. */
+  probe(name: string, kind: 'probe' | 'probe-stop' = 'probe'): Promise<RestartAnswer | null> {
     return this.on(name, async (client) => {
       const token = newToken();
-      await sendRequest(client, { kind: 'probe', token });
+      await sendRequest(client, { kind, token });
       for (const until = performance.now() + answerWithinMs; performance.now() < until; ) {
         await delay(answerPollMs);
         const answer = await readAnswer(client, token);
@@ -79,7 +79,7 @@ export class Nodes {
    */
   async lock(master: string): Promise<void> {
     const sql = `select pg_try_advisory_lock(${restartLockClass}, 0) as locked`;
-    const { rows } = await this.#lock.run(this.#conninfoOf(master), deadlineMs, (client) =>
+    const { rows } = await this.#lock.run(this.conninfoOf(master), deadlineMs, (client) =>
       queryWithDeadline(client, sql, [], deadlineMs),
     );
     if (rows[0]?.locked !== true)

@@ -17,6 +17,8 @@ export interface NodeFacts {
   readonly isSelected: boolean;
   /** Whether a switchover may make it master. */
   readonly isCandidate: boolean;
+  /** PL/pgSQL no longer loads, and a switchover needs it. */
+  readonly lacksPlpgsql?: boolean;
   readonly now: Limits;
   /** The limits after a restart. */
   readonly next: Limits;
@@ -52,6 +54,7 @@ export function restartOrder(master: NodeFacts, standbys: readonly NodeFacts[]):
 function masterStep(master: NodeFacts, standbys: readonly NodeFacts[]): Step {
   const inPlace = (why: string): Step => ({ action: 'restart-master', node: master.name, why });
   if (standbys.length === 0) return inPlace('no other node is running');
+  if (master.lacksPlpgsql === true) return inPlace('PL/pgSQL does not load there, and a switchover needs it');
   const lowered = lowerLimit(master.next, master.now);
   if (lowered !== undefined) return inPlace(`${lowered} is lowered, which a switchover cannot do`);
   const candidates = standbys.filter(({ isCandidate }) => isCandidate);

@@ -3,6 +3,7 @@
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../cluster/cluster-poll.js';
+import { isReplaced } from '../../cluster/host-findings.js';
 import { loginOnMaster } from '../../cluster/master-login.js';
 import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
@@ -18,6 +19,7 @@ import {
   majorityProblem,
   masterProblem,
   observationOf,
+  restartProblem,
   standbyProblem,
 } from './readiness.js';
 import { refuseLowReplicas } from './replicas.js';
@@ -35,6 +37,8 @@ export interface Plan {
   readonly warnings: readonly string[];
   /** Of each running node. */
   readonly configurations: ReadonlyMap<string, Configuration>;
+  /** The nodes whose program was replaced on disk. */
+  readonly replaced: readonly string[];
   readonly nodes: Nodes;
 }
 
@@ -57,7 +61,8 @@ export async function planRestart(session: Session, selection: Selection): Promi
   const { nodes, configurations } = await visitNodes(session, cluster);
   const skipped = wanted.flatMap((node) => {
     if (isInMaintenance(cluster.registry, node)) return [{ node, why: 'it is in maintenance' }];
-    const isCurrent = selection.onlyPending && configurations.get(node)?.pending.length === 0;
+    const isCurrent =
+      selection.onlyPending && configurations.get(node)?.pending.length === 0 && !isReplaced(cluster, node);
     return isCurrent ? [{ node, why: 'no setting waits for a restart' }] : [];
   });
   const selected = wanted.filter((name) => !skipped.some(({ node }) => node === name));
@@ -65,7 +70,8 @@ export async function planRestart(session: Session, selection: Selection): Promi
   const steps = orderOf(cluster, selected, configurations);
   if (selected.includes(master)) await refuseLowReplicas(cluster, configurations.get(master)?.next ?? {});
   await refuseUnfitSteps(cluster, steps, nodes);
-  return { master, steps, skipped, warnings: warningsOf(cluster, steps), configurations, nodes };
+  const replaced = selected.filter((name) => isReplaced(cluster, name));
+  return { master, steps, skipped, warnings: warningsOf(cluster, steps), configurations, replaced, nodes };
 }
 
 function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly string[] {
@@ -117,7 +123,7 @@ function refuseUnfitNodes(
 ): void {
   const refusals = new Refusals();
   for (const name of selected) {
-    const problem = name === cluster.registry.master ? null : standbyProblem(cluster, name);
+    const problem = name === cluster.registry.master ? null : restartProblem(cluster, name);
     if (problem !== null)
       refusals.add(
         refused(problem, `Fix that first, or leave the node out: pgkeeper maintenance ${name} on`),
@@ -145,8 +151,9 @@ function orderOf(
   const priority = (name: string) => priorityOf(registry, name, observationOf(cluster, name)?.priority ?? 0);
   const isSync = (name: string) => Number(registry.syncMembers.includes(name));
   const facts = [...configurations].map(
-    ([name, { now, next }]): NodeFacts => ({
+    ([name, { now, next, lacksPlpgsql }]): NodeFacts => ({
       name,
+      lacksPlpgsql,
       now,
       next,
       isSelected: selected.includes(name),

@@ -12,6 +12,7 @@ import {
   syncOf,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
+import { isReplaced } from '../../cluster/host-findings.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import type { Step } from './order.js';
 
@@ -61,6 +62,11 @@ export function standbyProblem(cluster: ClusterPoll, name: string): string | nul
   return state === 'standby:connected' ? null : `the worker of ${name} is in state ${state}`;
 }
 
+/** Why a standby must not be restarted, or null. With a replaced program it may stream only after a restart. */
+export function restartProblem(cluster: ClusterPoll, name: string): string | null {
+  return isReplaced(cluster, name) ? null : standbyProblem(cluster, name);
+}
+
 export function isOnlyNode({ registry }: ClusterPoll, node: string): boolean {
   return registry.nodes.every(({ kind, name }) => kind !== 'node' || name === node);
 }
@@ -82,10 +88,10 @@ export function majorityProblem(cluster: ClusterPoll, node: string): string | nu
 
 /** Why the step must not begin now, or null. */
 export function stepProblem(cluster: ClusterPoll, master: string, step: Step): string | null {
-  const standby = step.action === 'switchover' ? step.target : step.node;
   return (
     masterProblem(cluster, master) ??
-    (step.action === 'restart-master' ? null : standbyProblem(cluster, standby)) ??
+    (step.action === 'switchover' ? standbyProblem(cluster, step.target) : null) ??
+    (step.action === 'restart-standby' ? restartProblem(cluster, step.node) : null) ??
     majorityProblem(cluster, step.node)
   );
 }
@@ -97,7 +103,8 @@ export function recoveryProblem(before: ClusterPoll, now: ClusterPoll, master: s
   const held = countedVotes(now);
   for (const { name, kind } of before.registry.nodes) {
     if (isInMaintenance(now.registry, name)) continue;
-    const worked = name === before.registry.master || standbyProblem(before, name) === null;
+    if (isReplaced(now, name)) continue;
+    const worked = name === before.registry.master || restartProblem(before, name) === null;
     const lost = kind === 'node' && name !== master && worked ? standbyProblem(now, name) : null;
     if (lost !== null) return lost;
   }

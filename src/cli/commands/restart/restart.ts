@@ -107,8 +107,9 @@ async function warnOfPending({ steps, nodes }: Plan): Promise<void> {
   }
 }
 
-function describe({ configurations }: Plan, step: Step): string {
-  const pending = configurations.get(step.node)?.pending ?? [];
+function describe({ configurations, replaced }: Plan, step: Step): string {
+  const program = replaced.includes(step.node) ? ['its new program'] : [];
+  const pending = [...program, ...(configurations.get(step.node)?.pending ?? [])];
   const node = pending.length === 0 ? step.node : `${step.node} (for ${pending.join(', ')})`;
   switch (step.action) {
     case 'restart-standby':
@@ -126,6 +127,7 @@ function reportOf(plan: Plan, { state, done, master, reason }: Outcome): object 
   const steps = plan.steps.map((step, i) => ({
     ...step,
     pending_restart: plan.configurations.get(step.node)?.pending ?? [],
+    program_replaced: plan.replaced.includes(step.node),
     state: stateOf(i),
   }));
   return { state, reason, master, steps, skipped: plan.skipped, warnings: plan.warnings };

@@ -11,6 +11,7 @@ import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { rehearsalOf } from '../switchover/rehearsal.js';
 import { saidOnce, untilFinished } from '../switchover/switchover.js';
+import { readConfiguration } from './configuration.js';
 import { type Nodes, newToken } from './nodes.js';
 import type { Step } from './order.js';
 import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem, stepProblem } from './readiness.js';
@@ -48,7 +49,8 @@ export class StepRun {
     if (afterMaster) await this.#untilReplayed();
     if (step.action !== 'switchover') await this.#checkpoint();
     const before = await this.#waitFor((cluster) => this.#problem(cluster), readyWithinMs);
-    const pauses = isOnlyNode(before, step.node) && pauseOf(before.registry) === null;
+    const pauses =
+      isOnlyNode(before, step.node) && pauseOf(before.registry) === null && (await this.#canPause());
     if (pauses) await this.#pause(before);
     if (step.action === 'switchover') await this.#switchOver(step.target);
     else await this.#restart(before);
@@ -56,6 +58,10 @@ export class StepRun {
     await this.#waitFor((cluster) => recoveryProblem(before, cluster, master));
     if (pauses) await this.#resume();
     return master;
+  }
+
+  async #canPause(): Promise<boolean> {
+    return !(await this.#nodes.on(this.#master, readConfiguration)).lacksPlpgsql;
   }
 
   /** The only node loses its lease as soon as it stops. Without a pause, its worker would then kill it. */

@@ -39,6 +39,7 @@ import { generatePassword, givenPassword, newPassfile, storedPassword, workerRol
 import {
   betterDefaults,
   failoverTimeUnless,
+  handoverSetting,
   refuseBadSettings,
   replicationRoom,
   settingsInBlock,
@@ -119,6 +120,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
     ...(options.service ? { 'pg_keeper.log_format': 'text' } : {}),
+    ...(options.service && !named.includes(handoverSetting) ? { [handoverSetting]: 'on' } : {}),
     ...earlier,
     ...part.settings,
     ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),

@@ -69,8 +69,9 @@ export async function startServer(
 export async function stopServer(server: LocalServer): Promise<string | null> {
   const unit = await runningUnit(server.dataDirectory);
   await learnLogFile(server.dataDirectory);
-  if (unit !== null) await systemctl('stop', unit);
+  // Stop the server before its unit, or a running worker would hand over.
   await controlOf(server).stop('fast', stopBoundMs);
+  if (unit !== null) await systemctl('stop', unit);
   return unit;
 }
 

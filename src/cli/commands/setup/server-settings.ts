@@ -32,6 +32,8 @@ export function failoverTimeUnless(named: readonly string[]): SettingValues {
   return isChosen ? {} : { 'pg_keeper.keepalive_time': '1s', 'pg_keeper.keepalive_count': '5' };
 }
 
+export const handoverSetting = 'pg_keeper.handover_on_stop';
+
 /** A server that no package manages keeps one log file for each day of the week. */
 export const weeklyLog: SettingValues = {
   logging_collector: 'on',

@@ -12,14 +12,20 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { runningPostmaster } from '../../../process/log-file.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
+import {
+  debianUnit,
+  markedFiles,
+  unitFolder,
+  unitInCgroup,
+  unitMark,
+} from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
 import { shippedFile } from '../../terminal/version.js';
-import { debianUnit, unitInCgroup } from '../check/unit.js';
 import { refused } from '../clone/target.js';
 import { isRoot, type ServerOwner, succeedsAs } from './owner.js';
-import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, unitMark, workerUnit } from './unit-files.js';
+import { type Ownership, ownershipFiles } from './ownership-units.js';
+import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';
 
-const unitFolder = '/etc/systemd/system';
 const systemctlBoundMs = 600_000;
 
 export async function systemctl(...args: readonly string[]): Promise<void> {
@@ -41,7 +47,7 @@ export async function runningUnit(dataDirectory: string): Promise<string | null>
   return isRoot() && unit?.startsWith('postgresql') === true ? unit : null;
 }
 
-/** Debian's unit of this server, if the server runs outside it because its worker started it. */
+/** Debian's unit of this server, if the server runs outside it. */
 export async function bypassedUnit(dataDirectory: string, configFile: string): Promise<string | null> {
   const unit = debianUnit(configFile);
   return unit === null || (await runningUnit(dataDirectory)) === unit ? null : unit;
@@ -98,23 +104,48 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
       dropIn,
       debian === null ? plainDropIn(facts) : debianDropIn(template('postgresql-unit.conf'), facts),
     );
+  for (const [path, text] of ownershipOf({ ...facts, server: unit, worker })) files.set(path, text);
   return { worker, server: unit, files };
 }
 
-export async function installServices({ files }: Services): Promise<void> {
+/** The files of ownership-units.ts, by their paths. */
+export function ownershipOf(
+  facts: Omit<Ownership, 'writtenFolders'> & { readonly configFile: string },
+): ReadonlyMap<string, string> {
+  const { dataDirectory, configFile } = facts;
+  const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
+  const tablespaces = join(dataDirectory, 'pg_tblspc');
+  const links = existsSync(tablespaces)
+    ? readdirSync(tablespaces).map((name) => join(tablespaces, name))
+    : [];
+  const data = real(dataDirectory);
+  const elsewhere = [dirname(configFile), join(dataDirectory, 'pg_wal'), ...links]
+    .map(real)
+    .filter((path) => !`${path}/`.startsWith(`${data}/`) && !`${path}/`.startsWith(`${dataDirectory}/`));
+  const files = ownershipFiles({ ...facts, writtenFolders: [dirname(data), ...elsewhere] });
+  return new Map([...files].map(([name, text]) => [join(unitFolder, name), text]));
+}
+
+/** `enabled` has the paths of the units that are to start at boot. */
+export async function installServices(
+  { files }: Services,
+  enabled: readonly string[] = [...files.keys()],
+): Promise<void> {
   for (const [path, text] of files) {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text, { mode: 0o644 });
   }
   await systemctl('daemon-reload');
-  await systemctl('enable', ...[...files.keys()].map((path) => basename(path)).filter(isUnit));
+  await systemctl('enable', ...unitsAmong(enabled.filter((path) => /^\[Install]$/m.test(textOf(path)))));
 }
 
-const isUnit = (name: string): boolean => name.endsWith('.service');
+/** The names of the units among these files. A template is no unit that could be started. */
+function unitsAmong(paths: readonly string[]): readonly string[] {
+  return paths.map((path) => basename(path)).filter((name) => /[^@]\.(service|socket)$/.test(name));
+}
 
-/** Also starts a new unit of a running server, so that it stops the server at shutdown. */
 export async function startWorker({ files }: Services): Promise<void> {
-  await systemctl('start', ...[...files.keys()].map((path) => basename(path)).filter(isUnit));
+  await systemctl('start', ...unitsAmong([...files.keys()]));
 }
 
 export interface InstalledServices {
@@ -125,27 +156,33 @@ export interface InstalledServices {
   readonly server: string | null;
 }
 
-/** Also finds the files of a manual installation, by the data directory in /etc/pgkeeper.env. */
+/** The data directory of a manual installation. */
+export function manualDataDirectory(): string | undefined {
+  return /^PGKEEPER_DATA_DIRECTORY="?([^"\n]*?)\/?"?$/m.exec(textOf('/etc/pgkeeper.env'))?.[1];
+}
+
+const isHandoverUnit = (name: string): boolean => name.endsWith('-handover.service');
+
+/** Also finds the files of a manual installation. */
 export function installedServices(dataDirectory: string): InstalledServices {
   const names = existsSync(unitFolder) ? readdirSync(unitFolder) : [];
-  const paths = names.map((name) => join(unitFolder, name, name.endsWith('.d') ? 'pgkeeper.conf' : ''));
-  const marked = paths
-    .filter((path) => isUnit(path) || path.endsWith('.conf'))
-    .filter((path) => isMarked(path, dataDirectory));
+  const marked = markedFiles().get(dataDirectory) ?? [];
   const server = marked.find((path) => basename(path).startsWith('postgresql')) ?? null;
-  const named = /^PGKEEPER_DATA_DIRECTORY="?([^"\n]*?)\/?"?$/m.exec(textOf('/etc/pgkeeper.env'))?.[1];
+  const named = manualDataDirectory();
   const manual = ['pgkeeper.service', 'postgresql@.service.d/pgkeeper.conf'].map((name) =>
     join(unitFolder, name),
   );
-  const hasOtherWorker = names.some((name) => /^pgkeeper[^@]+\.service$/.test(name));
+  const hasOtherWorker = names.some((name) => /^pgkeeper[^@]+\.service$/.test(name) && !isHandoverUnit(name));
   const byHand =
     named === dataDirectory ? ['/etc/pgkeeper.env', ...manual.slice(0, hasOtherWorker ? 1 : 2)] : [];
   const files = [...new Set([...marked.filter((path) => path !== server), ...byHand.filter(existsSync)])];
-  return { workers: files.map((path) => basename(path)).filter(isUnit), files, server };
+  const workers = unitsAmong(files).filter((name) => name.endsWith('.service') && !isHandoverUnit(name));
+  return { workers, files, server };
 }
 
-export async function removeServices({ workers, files, server }: InstalledServices): Promise<void> {
-  if (workers.length > 0) await systemctl('disable', '--now', ...workers);
+export async function removeServices({ files, server }: InstalledServices): Promise<void> {
+  const units = unitsAmong(files);
+  if (units.length > 0) await systemctl('disable', '--now', ...units);
   for (const path of files) {
     rmSync(path, { force: true });
     const folder = dirname(path);

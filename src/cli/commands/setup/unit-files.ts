@@ -1,5 +1,6 @@
 /** The text of the systemd units that `init` and `join` install. Pure. */
 import { join } from 'node:path';
+import { unitMark } from '../../../process/systemd/installed-units.js';
 
 export interface UnitFacts {
   readonly dataDirectory: string;
@@ -16,11 +17,11 @@ export function unitWord(text: string): string {
   return `"${text.replace(/[\\"]/g, '\\$&').replace(/[%$]/g, '$&$&')}"`;
 }
 
-const command = (words: readonly string[]): string => words.map(unitWord).join(' ');
+export const command = (words: readonly string[]): string => words.map(unitWord).join(' ');
 
-/** The first line of every unit. `uninstall` finds a server's units by it. */
-export function unitMark(dataDirectory: string): string {
-  return `# Written by pgkeeper for the server in ${JSON.stringify(dataDirectory)}.`;
+/** Quotes a path for a setting in which systemd expands only %. */
+export function unitPath(path: string): string {
+  return `"${path.replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`;
 }
 
 const fenceLine = ({ program, dataDirectory }: UnitFacts): string =>
@@ -51,29 +52,41 @@ export function plainDropIn(facts: UnitFacts): string {
   return `${unitMark(facts.dataDirectory)}\n\n[Service]\n${fenceLine(facts)}\n`;
 }
 
-/**
- * For a server that has no unit yet. This unit starts it at boot and stops it at shutdown. It does not track
- * the postmaster, so the worker can restart the server in between.
- */
+/** The arguments are pg_ctl, the data directory and the folder of postgresql.conf. */
+const runServer = unitWord('exec "$(dirname "$0")/postgres" -D "$2" >>"$1/pgkeeper-start.log" 2>&1');
+const isDown = unitWord('! "$0" status -D "$1" >/dev/null');
+/** What release 0.3.0 wrote instead of runServer. systemd did not track that server. */
+const startUntracked = unitWord(
+  '"$0" status -D "$1" >/dev/null || exec "$0" start -W -D "$2" -l "$1/pgkeeper-start.log"',
+);
+
+/** The postmaster is the main process. A start is skipped while the server runs outside the unit. */
+function trackedStart(args: string): string {
+  return `ExecCondition="/bin/sh" "-c" ${isDown} ${args}
+ExecStart="/bin/sh" "-c" ${runServer} ${args}
+KillMode=mixed
+KillSignal=SIGINT
+UMask=0077`;
+}
+
+/** For a server that has no unit yet. */
 export function serverUnit(facts: UnitFacts): string {
   const { dataDirectory, configFile, binDirectory, user, gid } = facts;
   const control = join(binDirectory, 'pg_ctl');
-  const start = '"$0" status -D "$1" >/dev/null || exec "$0" start -W -D "$2" -l "$1/pgkeeper-start.log"';
   return `${unitMark(dataDirectory)}
 
 [Unit]
 Description=PostgreSQL server
 Wants=network-online.target
 After=network-online.target
-RequiresMountsFor=${`"${dataDirectory.replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`}
+RequiresMountsFor=${unitPath(dataDirectory)}
 
 [Service]
-Type=oneshot
-RemainAfterExit=yes
+Type=exec
 User=${user}
 Group=${gid}
 ${fenceLine(facts)}
-ExecStart=${command(['/bin/sh', '-c', start, control, dataDirectory, join(configFile, '..')])}
+${trackedStart(command([control, dataDirectory, join(configFile, '..')]))}
 ExecReload=${command([control, 'reload', '-D', dataDirectory])}
 ExecStop=-${command([control, 'stop', '-m', 'fast', '-t', '3600', '-D', dataDirectory])}
 TimeoutStopSec=1h
@@ -83,4 +96,15 @@ OOMPolicy=continue
 [Install]
 WantedBy=multi-user.target
 `;
+}
+
+/** Upgrades the serverUnit of release 0.3.0. Any other text is returned as it is. */
+export function withTrackedServer(text: string): string {
+  const start = `ExecStart="/bin/sh" "-c" ${startUntracked} `;
+  const line = text.split('\n').find((one) => one.startsWith(start));
+  if (line === undefined) return text;
+  return text
+    .replace(line, () => trackedStart(line.slice(start.length)))
+    .replace(/^Type=oneshot$/m, 'Type=exec')
+    .replace(/^RemainAfterExit=yes\n/m, '');
 }

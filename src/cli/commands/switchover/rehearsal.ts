@@ -146,7 +146,7 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
 }
 
 /** Ranks as the worker does: members of the synchronous set first, then by priority, then by seqno. */
-function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
+export function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
   const rankOf = (name: string) => {
     const node = nodes.find(({ voter }) => voter.name === name);
     const setting = answered(node)?.observation.priority ?? 0;

@@ -11,8 +11,11 @@ const messageBoundMs = 10_000;
 const statusPauseMs = 1000;
 
 export class ServiceManager {
-  /** systemd's watchdog timeout. Null if the watchdog is off. */
+  /** The watchdog timeout of the unit. Null if the watchdog is off. */
   readonly watchdogMs: number | null;
+  #timeoutMs: number | null;
+  #isAlive: () => boolean = () => true;
+  #pings: NodeJS.Timeout | undefined;
   readonly #socket: string | null;
   readonly #log: (message: string) => void;
   /** The waiting messages, each a list of assignments. */
@@ -37,6 +40,7 @@ export class ServiceManager {
     const isForUs = pid === undefined || Number(pid) === process.pid;
     const watchdogMs = Number(usec) / 1000;
     this.watchdogMs = this.#socket !== null && isForUs && watchdogMs > 0 ? watchdogMs : null;
+    this.#timeoutMs = this.watchdogMs;
     this.#log = log;
   }
 
@@ -58,13 +62,33 @@ export class ServiceManager {
     this.#statusTimer.unref();
   }
 
-  /** Pings the watchdog twice per timeout while `isAlive` is true. The returned function stops that. */
+  /** Pings the watchdog while `isAlive` is true. The returned function stops that. */
   watch(isAlive: () => boolean): () => void {
-    if (this.watchdogMs === null) return () => undefined;
-    const timer = setInterval(() => {
-      if (isAlive()) this.#say(['WATCHDOG=1']);
-    }, this.watchdogMs / 2);
-    return () => clearInterval(timer);
+    this.#isAlive = isAlive;
+    this.#startPings();
+    return () => {
+      clearInterval(this.#pings);
+      this.#pings = undefined;
+    };
+  }
+
+  /** Changes the watchdog timeout until the worker ends. A watchdog that is off stays off. */
+  setWatchdog(timeoutMs: number): void {
+    if (this.#timeoutMs === null || timeoutMs === this.#timeoutMs) return;
+    this.#timeoutMs = timeoutMs;
+    // A queued change must not be taken for a duplicate of this one, if another lies between them.
+    this.#queue.splice(0, Infinity, ...this.#queue.filter(([first]) => !first?.startsWith('WATCHDOG_USEC=')));
+    this.#say([`WATCHDOG_USEC=${Math.round(timeoutMs * 1000)}`]);
+    if (this.#pings !== undefined) this.#startPings();
+  }
+
+  /** Three pings in each timeout, so that a delay of two thirds of it is no hang. */
+  #startPings(): void {
+    clearInterval(this.#pings);
+    if (this.#timeoutMs === null) return;
+    this.#pings = setInterval(() => {
+      if (this.#isAlive()) this.#say(['WATCHDOG=1']);
+    }, this.#timeoutMs / 3);
   }
 
   /** Sends the CLOCK_MONOTONIC time, as Type=notify-reload requires. */

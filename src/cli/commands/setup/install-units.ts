@@ -1,0 +1,115 @@
+/**
+ * `pgkeeper install-units`: gives a node that an earlier release or an operator has installed the units that
+ * keep its server inside its own unit. It restarts nothing.
+ */
+import { existsSync, realpathSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { runningPostmaster } from '../../../process/log-file.js';
+import { debianUnit, installedUnit, markedFiles } from '../../../process/systemd/installed-units.js';
+import { textOf } from '../../../process/text-of.js';
+import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { refused } from '../clone/target.js';
+import { directoryAt } from './local-server.js';
+import { isRoot, ownerFor } from './owner.js';
+import { dryRunEnd } from './plan.js';
+import {
+  hasSystemd,
+  installedServices,
+  installServices,
+  manualDataDirectory,
+  ownershipOf,
+  runningUnit,
+  type Services,
+  systemctl,
+} from './services.js';
+import { withTrackedServer } from './unit-files.js';
+
+export interface InstallUnitsOptions {
+  readonly dataDirectory?: string;
+  readonly unit?: string;
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+export async function runInstallUnits(options: InstallUnitsOptions): Promise<ExitCode> {
+  if (!(await hasSystemd())) throw refused('systemd does not run on this host');
+  if (!isRoot()) throw refused('only root can install units', ['Run this with sudo.']);
+  const directories =
+    options.dataDirectory === undefined ? installedDirectories() : [directoryAt(options.dataDirectory).path];
+  if (options.unit !== undefined && directories.length > 1)
+    throw refused('--unit names the unit of one server, and this host has several', ['Add -D DIR.']);
+  const plans: (readonly [string, Services])[] = [];
+  for (const path of directories) plans.push([path, await planFor(path, options.unit)]);
+  const written: string[] = [];
+  for (const [path, services] of plans) {
+    const changed = [...services.files].filter(([file, text]) => textOf(file) !== text).map(([file]) => file);
+    written.push(...changed);
+    for (const file of changed) say(`${options.dryRun === true ? 'would write' : 'writing'} ${file}`);
+    if (options.dryRun !== true) await install(path, services);
+  }
+  if (options.json === true) printJson({ written, dryRun: options.dryRun === true });
+  if (directories.length === 0) say('this host has no worker unit; pgkeeper init and join install one');
+  else if (options.dryRun === true) say(dryRunEnd);
+  else if (written.length === 0) say('the units are up to date');
+  else say('pgkeeper check names each server that still needs a restart to run inside its unit');
+  return exitCodes.done;
+}
+
+function installedDirectories(): readonly string[] {
+  const named = new Set([...markedFiles().keys(), manualDataDirectory() ?? []].flat());
+  return [...named].filter((path) => existsSync(path) && installedServices(path).workers.length > 0);
+}
+
+async function planFor(dataDirectory: string, givenUnit: string | undefined): Promise<Services> {
+  const { configFile } = directoryAt(dataDirectory);
+  const installed = installedServices(dataDirectory);
+  const [worker] = installed.workers;
+  if (worker === undefined)
+    throw refused(`the server in ${dataDirectory} has no worker unit`, [
+      'pgkeeper init and join install one. A manual installation names its data directory in /etc/pgkeeper.env.',
+    ]);
+  const dropIn = installed.files.find((path) =>
+    /\/postgresql[^/]*[^@]\.service\.d\/pgkeeper\.conf$/.test(path),
+  );
+  const server =
+    (givenUnit === undefined ? undefined : await existingUnit(givenUnit)) ??
+    installedUnit(dataDirectory)?.name ??
+    (installed.server === null ? undefined : basename(installed.server)) ??
+    (dropIn === undefined ? undefined : basename(dirname(dropIn), '.d')) ??
+    debianUnit(configFile) ??
+    (await runningUnit(dataDirectory));
+  if (server === null)
+    throw refused(`the unit of the server in ${dataDirectory} is not known`, [
+      'Name it: pgkeeper install-units -D DIR --unit postgresql-16.service',
+    ]);
+  const program = [process.execPath, realpathSync(process.argv[1] ?? '')];
+  const user = ownerFor(dataDirectory).name;
+  const files = new Map(ownershipOf({ dataDirectory, configFile, server, worker, user, program }));
+  if (installed.server !== null) files.set(installed.server, withTrackedServer(textOf(installed.server)));
+  return { worker, server, files };
+}
+
+async function existingUnit(given: string): Promise<string> {
+  const unit = given.endsWith('.service') ? given : `${given}.service`;
+  const exists =
+    /^[\w:.@\\-]+$/.test(unit) &&
+    (await systemctl('cat', '--', unit).then(
+      () => true,
+      () => false,
+    ));
+  if (!exists)
+    throw refused(`systemd has no unit ${JSON.stringify(unit)}`, [
+      'systemctl list-unit-files shows the units.',
+    ]);
+  return unit;
+}
+
+async function install(dataDirectory: string, services: Services): Promise<void> {
+  const isNew = installedUnit(dataDirectory) === null;
+  const added = [...services.files.keys()].filter((path) => /-(start\.socket|handover\.service)$/.test(path));
+  await installServices(services, added);
+  // A server that root has stopped stays stopped.
+  if (isNew || (await runningPostmaster(dataDirectory)) !== null)
+    await systemctl('start', '--no-block', ...added.map((path) => basename(path)));
+}

@@ -1,0 +1,141 @@
+/**
+ * `pgkeeper start`: starts a cluster that `pgkeeper stop` has stopped. No server runs, so the command first has
+ * the local worker start its server. The other workers poll that server, and find the request there.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
+import { sendRequest } from '../../postgres/restart-request.js';
+import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { workerRuns } from '../../process/single-worker.js';
+import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
+import { messageOf } from '../../text/error-text.js';
+import { answered, type ClusterPoll, pollWithReplicas } from '../cluster/cluster-poll.js';
+import { localDirectory } from '../cluster/server-down.js';
+import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import { ownCall, strangersHint } from '../connection/server-owner.js';
+import { ConnectionFailure, withSession } from '../connection/session.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { print, printJson, say } from '../terminal/output.js';
+import { timeoutOf } from './nodes.js';
+import { newToken } from './restart/nodes.js';
+import { masterProblem, standbyProblem } from './restart/readiness.js';
+
+export interface StartOptions extends ConnectionOptions {
+  readonly dataDirectory?: string;
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+const pollMs = 300;
+/** The master's worker ends the pause of `pgkeeper stop` as soon as it holds its votes. */
+const resumeBoundMs = 5000;
+const explainAfterMs = 5000;
+
+export async function runStart(options: StartOptions): Promise<ExitCode> {
+  const until = performance.now() + timeoutOf(options);
+  const directory = directoryOf(options);
+  const given = conninfoOf(options);
+  const conninfo =
+    directory === null || options.dataDirectory === undefined ? given : conninfoOfServer(directory, given);
+  const startsHere = directory !== null && isMarkedStopped(directory.path);
+  if (startsHere) await startLocalServer(directory.path);
+  const cluster = await untilStarted(conninfo, startsHere, until, options.timeout);
+  const { master } = cluster.registry;
+  const paused = pauseOf(cluster.registry) !== null;
+  if (options.json === true) printJson({ state: 'started', master, paused });
+  else print(`the cluster runs; the master is ${master}`);
+  if (paused) say('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
+  return exitCodes.done;
+}
+
+function directoryOf(options: StartOptions): DataDirectory | null {
+  const { dataDirectory: given } = options;
+  if (given === undefined) return localDirectory(conninfoOf(options));
+  const directory = readDataDirectory(given);
+  if (typeof directory !== 'string') return directory;
+  throw new CommandFailure(exitCodes.usage, directory, [strangersHint(given, ownCall()) ?? []].flat());
+}
+
+async function startLocalServer(path: string): Promise<void> {
+  if (!(await workerRuns(path)))
+    throw new CommandFailure(exitCodes.refused, `no worker runs for the server in ${path}`, [
+      'Start the worker on each host (systemctl start pgkeeper), then run this again.',
+    ]);
+  say(`starting the server in ${path}`);
+  markStarting(path);
+}
+
+async function untilStarted(
+  conninfo: string,
+  isStarting: boolean,
+  until: number,
+  timeout: string,
+): Promise<ClusterPoll> {
+  let last = { problem: '', since: performance.now(), isShown: false };
+  const wait = async (problem: string): Promise<void> => {
+    const now = performance.now();
+    if (now > until)
+      throw new CommandFailure(
+        exitCodes.timeout,
+        `the cluster is not complete after ${timeout}: ${problem}`,
+        ['pgkeeper status shows each node. A server starts only while its worker runs.'],
+      );
+    if (problem !== last.problem) last = { problem, since: now, isShown: false };
+    if (!last.isShown && now - last.since > explainAfterMs) {
+      last.isShown = true;
+      say(`  waiting: ${problem}`);
+    }
+    await delay(pollMs);
+  };
+  for (let hasAnswered = false; ; ) {
+    try {
+      return await withSession(conninfo, async (session) => {
+        hasAnswered = true;
+        await sendRequest(session.client, { kind: 'start', token: newToken() });
+        for (let completeAt = Number.POSITIVE_INFINITY; ; ) {
+          const cluster = await pollWithReplicas(session);
+          if (cluster === null) throw new CommandFailure(exitCodes.refused, 'no node is registered');
+          const problem = startProblem(cluster);
+          if (problem === null) completeAt = Math.min(completeAt, performance.now());
+          const isSettled =
+            pauseOf(cluster.registry) === null || performance.now() > completeAt + resumeBoundMs;
+          if (problem === null && isSettled) return cluster;
+          await wait(problem ?? 'the cluster is paused');
+        }
+      });
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      if (!isStarting && !hasAnswered) throw noServer(error);
+      await wait(messageOf(error));
+    }
+  }
+}
+
+/** A server that starts or rejoins refuses connections for a while, and ends its sessions. */
+function isPassing(error: unknown): boolean {
+  if (error instanceof ConnectionFailure)
+    return !['auth', 'missing-database', 'tls', 'local'].includes(error.kind);
+  return !(error instanceof CommandFailure) || error.exitCode === exitCodes.failed;
+}
+
+function noServer(error: unknown): CommandFailure {
+  return new CommandFailure(exitCodes.cannotConnect, messageOf(error), [
+    'No server that pgkeeper stop has stopped was found here. Run this on the host of a node, as root or as the owner of the server; -D names its data directory.',
+    'A server that was stopped in another way is started in that way, for example with systemctl start postgresql.',
+  ]);
+}
+
+/** What the cluster still lacks, or null. */
+function startProblem(cluster: ClusterPoll): string | null {
+  const { registry } = cluster;
+  const master = registry.master ?? '';
+  const standbys = registry.nodes.filter(
+    ({ kind, name }) => kind === 'node' && name !== master && !isInMaintenance(registry, name),
+  );
+  const silent = (cluster.replicas ?? []).find((replica) => answered(replica) === null);
+  return (
+    masterProblem(cluster, master) ??
+    standbys.map(({ name }) => standbyProblem(cluster, name)).find((problem) => problem !== null) ??
+    (silent === undefined ? null : `${silent.voter.name} does not answer`)
+  );
+}

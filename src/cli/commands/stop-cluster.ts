@@ -1,0 +1,183 @@
+/**
+ * `pgkeeper stop`: stops every server cleanly, with no failover and no fencing. It pauses the cluster, stops the
+ * master, and then stops the other servers, which have all its WAL by then. The workers keep running.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { openRequest, pauseOf } from '../../core/model/plan.js';
+import { queryWithDeadline } from '../../postgres/connect.js';
+import { classifyFailure } from '../../postgres/failure.js';
+import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/restart-request.js';
+import { answered, type ClusterPoll, pollWithReplicas } from '../cluster/cluster-poll.js';
+import { loginOnMaster } from '../cluster/master-login.js';
+import { onMaster } from '../cluster/on-master.js';
+import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import type { Session } from '../connection/session.js';
+import { confirm } from '../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { counted, print, printJson, say } from '../terminal/output.js';
+import { timeoutOf } from './nodes.js';
+import { pauseCluster } from './pause.js';
+import { readConfiguration } from './restart/configuration.js';
+import { answerWithinMs, Nodes, newToken } from './restart/nodes.js';
+
+export interface StopOptions extends ConnectionOptions {
+  readonly yes?: boolean;
+  readonly dryRun?: boolean;
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+interface StopPlan {
+  /** Null if an earlier run has stopped the master. */
+  readonly master: string | null;
+  readonly others: readonly string[];
+  readonly unreachable: readonly string[];
+  readonly isPaused: boolean;
+  readonly nodes: Nodes;
+}
+
+const pollMs = 100;
+
+const refused = (message: string, ...hints: readonly string[]): CommandFailure =>
+  new CommandFailure(exitCodes.refused, message, hints);
+
+export async function runStop(options: StopOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  const dryRun = options.dryRun === true;
+  const plan = await onMaster(conninfoOf(options), (session) => planStop(session).catch(asResult));
+  if (plan instanceof Error) throw plan;
+  const { master, others, unreachable } = plan;
+  const order = [master ?? [], others].flat();
+  for (const name of unreachable) say(`warning: ${name} does not answer, so this command cannot stop it`);
+  say(`this stops ${order.join(', ')}; clients can neither write nor read until pgkeeper start`);
+  if (!dryRun) {
+    if (options.yes !== true) await confirm('stop');
+    await carryOut(plan, timeoutMs);
+  }
+  if (options.json === true)
+    printJson({ state: dryRun ? 'planned' : 'stopped', master, nodes: order, unreachable });
+  else if (dryRun) print('dry run: nothing was changed');
+  else
+    print(
+      `stopped ${counted(order.length, 'server')}; to start them, run pgkeeper start on the host of any node`,
+    );
+  return exitCodes.done;
+}
+
+/** onMaster would replace a refusal on a standby by its own. */
+function asResult(error: unknown): Error {
+  if (error instanceof CommandFailure) return error;
+  throw error;
+}
+
+async function planStop(session: Session): Promise<StopPlan> {
+  const cluster = await pollWithReplicas(session);
+  if (cluster === null) throw refused('no node is registered', 'Stop the server with systemctl or pg_ctl.');
+  const { registry } = cluster;
+  const request = openRequest(registry);
+  if (request !== null)
+    throw refused(`a ${request.kind} is under way (request ${request.id})`, 'Wait until it has ended.');
+  const servers = [
+    ...cluster.nodes.filter(({ voter }) => voter.kind === 'node'),
+    ...(cluster.replicas ?? []),
+  ];
+  const running = servers.filter((node) => answered(node) !== null);
+  const isMaster = running.some(
+    (node) => node.voter.name === registry.master && answered(node)?.observation.inRecovery === false,
+  );
+  const isPaused = pauseOf(registry) === 'on';
+  if (!isMaster && !isPaused)
+    throw refused(
+      `the master, ${registry.master}, does not answer as master, so the cluster cannot be paused for the stop`,
+      'See pgkeeper status. To stop the servers anyway, stop each on its host.',
+    );
+  const nodes = await logins(session, cluster, running);
+  const names = running.map(({ voter }) => voter.name);
+  await Promise.all(names.map((name) => refuseUnableWorker(nodes, name)));
+  const master = isMaster ? registry.master : null;
+  return {
+    master,
+    others: names.filter((name) => name !== master),
+    unreachable: servers.map(({ voter }) => voter.name).filter((name) => !names.includes(name)),
+    isPaused,
+    nodes,
+  };
+}
+
+async function logins(
+  session: Session,
+  { asked }: ClusterPoll,
+  running: ClusterPoll['nodes'],
+): Promise<Nodes> {
+  const conninfos = new Map<string, string>();
+  for (const { voter } of running) {
+    const there = voter.name === asked ? session : await loginOnMaster(session, voter.conninfo);
+    try {
+      const [error] = (await readConfiguration(there.client)).errors;
+      if (error !== undefined) throw refused(`${voter.name} would not start again: ${error}`);
+      conninfos.set(voter.name, there.conninfo);
+    } finally {
+      if (there !== session) await there.client.end().catch(() => undefined);
+    }
+  }
+  return new Nodes(conninfos);
+}
+
+async function refuseUnableWorker(nodes: Nodes, name: string): Promise<void> {
+  const answer = await nodes.probe(name, 'probe-stop');
+  if (answer === null)
+    throw refused(
+      `the worker of ${name} did not answer within ${answerWithinMs / 1000} s; nothing was stopped`,
+      'Start that worker. Workers before 0.4.0 cannot stop a server: upgrade pgkeeper on that host.',
+    );
+  if (answer.verdict !== 'ready') throw refused(`${name} refuses: ${answer.detail}; nothing was stopped`);
+}
+
+async function carryOut({ master, others, isPaused, nodes }: StopPlan, timeoutMs: number): Promise<void> {
+  if (master !== null) {
+    say('pausing the cluster');
+    await nodes.on(master, async (client) => {
+      const { confirmed } = await pauseCluster({ client, conninfo: nodes.conninfoOf(master) }, timeoutMs);
+      if (confirmed) return;
+      if (!isPaused) await queryWithDeadline(client, 'select pgkeeper.resume()', [], timeoutMs);
+      throw refused(
+        `the worker of ${master} has not acted on the pause; nothing was stopped`,
+        'See pgkeeper status.',
+      );
+    });
+    say(`stopping the master ${master}`);
+    await stopServer(nodes, master, isPaused ? 'stop' : 'stop-resume', timeoutMs);
+  }
+  if (others.length > 0) say(`stopping ${others.join(', ')}`);
+  await Promise.all(others.map((name) => stopServer(nodes, name, 'stop', timeoutMs)));
+}
+
+async function stopServer(
+  nodes: Nodes,
+  name: string,
+  kind: RestartRequest['kind'],
+  timeoutMs: number,
+): Promise<void> {
+  const until = performance.now() + timeoutMs;
+  const hints = ['Run pgkeeper stop again to stop the other servers, or pgkeeper start to start them all.'];
+  const nextPoll = async (): Promise<void> => {
+    if (performance.now() > until)
+      throw new CommandFailure(exitCodes.timeout, `the server of ${name} has not stopped in time`, hints);
+    await delay(pollMs);
+  };
+  const token = newToken();
+  await nodes.on(name, async (client) => {
+    await sendRequest(client, { kind, token });
+    // The shutdown ends this session.
+    for (; ; await nextPoll()) {
+      const answer = await readAnswer(client, token).catch(() => 'ended' as const);
+      if (answer === 'ended') return;
+      if (answer !== null)
+        throw new CommandFailure(exitCodes.failed, `${name} was not stopped: ${answer.detail}`, hints);
+    }
+  });
+  // The port stays open until the shutdown checkpoint is written and sent.
+  const isClosed = (error: unknown): boolean =>
+    ['refused', 'unreachable'].includes(classifyFailure(error).kind);
+  while (!(await nodes.on(name, async () => false).catch(isClosed))) await nextPoll();
+}

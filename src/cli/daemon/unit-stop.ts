@@ -1,0 +1,94 @@
+/**
+ * What the worker does when systemd is about to stop its server's unit: for a reboot, for `systemctl stop` or
+ * for a package upgrade. systemd waits meanwhile (`pgkeeper before-stop`). A master hands over first.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { openRequest } from '../../core/model/plan.js';
+import { queryWithDeadline } from '../../postgres/connect.js';
+import { runningPostmaster } from '../../process/log-file.js';
+import type { ServerControl } from '../../process/server-control.js';
+import type { ServerUnit } from '../../process/systemd/server-unit.js';
+import type { Settings } from '../../settings/settings.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
+import { pollLogical, slotRisks } from '../cluster/logical-findings.js';
+import { untilFinished } from '../commands/switchover/switchover.js';
+import { type Session, withSession } from '../connection/session.js';
+import { handoverTarget } from './handover-target.js';
+import type { HostWatch } from './host-watch.js';
+
+/** The handover unit's TimeoutStopSec is longer than this and the stop of a server outside its unit. */
+export const handoverBoundMs = 60_000;
+const outsideStopBoundMs = 25_000;
+/** systemd removes the start socket and calls the worker in either order. */
+const socketBoundMs = 2000;
+const pollMs = 50;
+
+export interface UnitStopOptions {
+  readonly settings: () => Settings;
+  readonly isMaster: () => boolean;
+  readonly unit: ServerUnit;
+  readonly control: ServerControl;
+  readonly watch: HostWatch;
+  readonly log: (message: string) => void;
+}
+
+/** Never rejects, because the unit must stop whatever the outcome. */
+export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
+  const { settings, unit, control, watch, log } = options;
+  if (control.isStoppingByCommand()) return;
+  // Any user can call the worker. Only root can cause a stop job.
+  for (const until = performance.now() + socketBoundMs; !unit.hasStopJob(); await delay(pollMs))
+    if (performance.now() > until) return;
+  unit.noteStopJob();
+  const dataDirectory = settings().dataDirectory ?? '';
+  if ((await runningPostmaster(dataDirectory)) === null) return;
+  await watch.whileStopping(async () => {
+    const until = performance.now() + handoverBoundMs;
+    await leaveCluster(options, until).catch((error: unknown) =>
+      log(`the unit stops without a handover: ${maskedMessageOf(error)}`),
+    );
+    // systemd would not stop such a server.
+    const running = await runningPostmaster(dataDirectory);
+    if (running !== null && unit.isOutside(running.pid))
+      await control.stopDirectly(outsideStopBoundMs).catch((error: unknown) => log(maskedMessageOf(error)));
+  });
+}
+
+async function leaveCluster(options: UnitStopOptions, until: number): Promise<void> {
+  const { settings, isMaster, log } = options;
+  const { ownConninfo, nodeName, handoverOnStop } = settings();
+  const before = await withSession(ownConninfo, (session) => pollCluster(session));
+  if (before === null) return;
+  const conninfos = [ownConninfo, ...conninfosOf(before)];
+  const finished = (id: number): ReturnType<typeof untilFinished> =>
+    untilFinished(conninfos, id, until - performance.now(), () => undefined);
+  // A running switchover needs the vote of this node, and may make it the master.
+  const open = openRequest(before.registry);
+  if (open !== null) await finished(open.id);
+  if (!handoverOnStop || !isMaster()) return;
+  const id = await withSession(ownConninfo, (session) =>
+    requestSwitchover(session, nodeName, open === null ? before : null),
+  );
+  log(`systemd stops the server's unit: handing over first (request ${id})`);
+  const request = await finished(id);
+  if (request === null) throw new Error(`the switchover took longer than ${handoverBoundMs / 1000} s`);
+  if (request.state !== 'done') throw new Error(`switchover ${request.state}: ${request.reason}`);
+  log(`handed over: ${request.reason}`);
+}
+
+function conninfosOf({ registry }: ClusterPoll): readonly string[] {
+  return registry.nodes.filter(({ kind }) => kind === 'node').map(({ conninfo }) => conninfo);
+}
+
+/** Returns the id of the request. Throws with the reason if no node should take over. */
+async function requestSwitchover(session: Session, self: string, known: ClusterPoll | null): Promise<number> {
+  const cluster = known ?? (await pollCluster(session));
+  if (cluster === null) throw new Error('no node is registered');
+  const logical = await pollLogical(cluster);
+  const choice = handoverTarget(cluster, self, (name) => slotRisks(logical, name).map(({ text }) => text));
+  if (choice.target === null) throw new Error(choice.why);
+  const sql = 'select pgkeeper.switchover($1)::int as id';
+  const { rows } = await queryWithDeadline(session.client, sql, [choice.target], 15_000);
+  return Number(rows[0]?.id);
+}

@@ -1,0 +1,20 @@
+/** How commands learn what a worker sees on its host: each condition is a notice (notice-sessions.ts). */
+
+/**
+ * - `stopping`: systemd is about to stop the server's unit.
+ * - `stopped`: root or the package manager has stopped the unit.
+ * - `replaced`: the running server's program was replaced on disk.
+ * - `outside`: the server runs outside its unit.
+ */
+export const hostConditions = ['stopping', 'stopped', 'replaced', 'outside'] as const;
+export type HostCondition = (typeof hostConditions)[number];
+
+/** PostgreSQL cuts application_name at 63 bytes. Node names are ASCII. */
+export function hostNoticeOf(condition: HostCondition, node: string): string {
+  return `pgkeeper host ${condition} ${node}`.slice(0, 63);
+}
+
+/** The conditions that these application_names report for `node`. */
+export function conditionsIn(notices: readonly string[], node: string): readonly HostCondition[] {
+  return hostConditions.filter((condition) => notices.includes(hostNoticeOf(condition, node)));
+}

@@ -1,0 +1,39 @@
+/**
+ * The file in the data directory that says that `pgkeeper stop` has stopped this server. `pgkeeper start`
+ * renames it, and the worker removes it when the node is back in its role.
+ */
+import { existsSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { replaceFile } from './configuration-change.js';
+import { textOf } from './text-of.js';
+
+const stoppedFile = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.stopped');
+const startingFile = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.starting');
+
+/** `endsPause`: the stop has paused the cluster, so this node ends the pause when it is master again. */
+export function markStopped(dataDirectory: string, endsPause: boolean): void {
+  replaceFile(stoppedFile(dataDirectory), `${JSON.stringify({ endsPause })}\n`);
+}
+
+export function isMarkedStopped(dataDirectory: string): boolean {
+  return existsSync(stoppedFile(dataDirectory));
+}
+
+export function markStarting(dataDirectory: string): void {
+  try {
+    renameSync(stoppedFile(dataDirectory), startingFile(dataDirectory));
+  } catch (error) {
+    // The command and the worker may both try.
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+  }
+}
+
+/** Null unless a start is unfinished. */
+export function readStarting(dataDirectory: string): { readonly endsPause: boolean } | null {
+  const text = textOf(startingFile(dataDirectory));
+  return text === '' ? null : { endsPause: /"endsPause":true/.test(text) };
+}
+
+export function forgetStart(dataDirectory: string): void {
+  rmSync(startingFile(dataDirectory), { force: true });
+}

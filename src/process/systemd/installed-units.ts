@@ -1,0 +1,83 @@
+/** Finds the systemd unit of a server: from the files that pgkeeper has installed, by name, or by a process. */
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { textOf } from '../text-of.js';
+
+export const unitFolder = '/etc/systemd/system';
+
+export const systemdRuns = (): boolean => existsSync('/run/systemd/system');
+
+const markStart = '# Written by pgkeeper for the server in ';
+
+/** The first line of every unit file that pgkeeper writes. */
+export function unitMark(dataDirectory: string): string {
+  return `${markStart}${JSON.stringify(dataDirectory)}.`;
+}
+
+/** The data directory in the first line of a unit file. Null if pgkeeper did not write the file. */
+export function markedDirectory(text: string): string | null {
+  const [line = ''] = text.split('\n', 1);
+  try {
+    return line.startsWith(markStart) ? String(JSON.parse(line.slice(markStart.length, -1))) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** The paths of the units and drop-ins that pgkeeper has written, by data directory. */
+export function markedFiles(folder = unitFolder): ReadonlyMap<string, readonly string[]> {
+  const namesIn = (path: string): readonly string[] => {
+    try {
+      return readdirSync(path).map((name) => join(path, name));
+    } catch {
+      return [];
+    }
+  };
+  const paths = namesIn(folder)
+    .flatMap((path) => (path.endsWith('.d') ? namesIn(path) : path))
+    .filter((path) => /\.(service|socket|conf)$/.test(path));
+  const found = new Map<string, readonly string[]>();
+  for (const path of paths) {
+    const directory = markedDirectory(textOf(path));
+    if (directory !== null) found.set(directory, [...(found.get(directory) ?? []), path]);
+  }
+  return found;
+}
+
+export interface InstalledUnit {
+  /** The server's unit. */
+  readonly name: string;
+  /** A connection to this socket starts the unit. The socket is absent after root has stopped the unit. */
+  readonly startSocket: string;
+  /** systemd skips every start of the unit while this file exists. The file ends with the worker. */
+  readonly rejoinMark: string;
+}
+
+/** `worker` is the name of the worker's unit, without ".service". */
+export function runtimePathsOf(worker: string): Omit<InstalledUnit, 'name'> {
+  return { startSocket: `/run/${worker}-start.socket`, rejoinMark: `/run/${worker}/rejoining` };
+}
+
+/** Null unless the start socket of this server is installed. */
+export function installedUnit(dataDirectory: string, folder = unitFolder): InstalledUnit | null {
+  for (const path of markedFiles(folder).get(dataDirectory) ?? []) {
+    const worker = /([^/]+)-start\.socket$/.exec(path)?.[1];
+    const name = /^PartOf=(.+)$/m.exec(textOf(path))?.[1];
+    if (worker !== undefined && name !== undefined) return { name, ...runtimePathsOf(worker) };
+  }
+  return null;
+}
+
+/** The service that a process belongs to, from /proc/PID/cgroup of either version; null in a session. */
+export function unitInCgroup(cgroup: string): string | null {
+  const lines = cgroup.split('\n');
+  const path =
+    lines.find((line) => /^\d+:name=systemd:/.test(line)) ?? lines.find((line) => /^0::/.test(line));
+  return path?.split('/').findLast((part) => part.endsWith('.service')) ?? null;
+}
+
+export function debianUnit(configFile: string): string | null {
+  const [, version, cluster] =
+    /^\/etc\/postgresql\/([\d.]+)\/([^/]+)\/postgresql\.conf$/.exec(configFile) ?? [];
+  return version === undefined ? null : `postgresql@${version}-${cluster}.service`;
+}

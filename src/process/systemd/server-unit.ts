@@ -1,0 +1,179 @@
+/**
+ * Starts the server in its systemd unit, and knows whether root has stopped that unit.
+ *
+ * The server's user has no right to call systemctl. It connects to a socket, for which systemd starts that one
+ * unit. The socket is PartOf= the unit, so every stop job removes it, even if the server is down at that time.
+ * A crash does not remove it, and neither does a stop by the worker.
+ */
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '../../text/error-text.js';
+import { readDataDirectory } from '../data-directory.js';
+import { runningPostmaster } from '../log-file.js';
+import { serverProcesses } from '../processes.js';
+import { runProgram } from '../run-command.js';
+import { textOf } from '../text-of.js';
+import {
+  debianUnit,
+  type InstalledUnit,
+  installedUnit,
+  systemdRuns,
+  unitInCgroup,
+} from './installed-units.js';
+
+const readyPollMs = 20;
+const stoppedPollMs = 200;
+/** A unit of Type=simple counts as started before its process has become the postmaster. */
+const appearBoundMs = 2000;
+/** A start by root brings the socket back first. The postmaster follows within this time. */
+const rootStartBoundMs = 5000;
+
+export interface ServerUnitOptions {
+  readonly dataDirectory: () => string;
+  /** False for an operator's command, which starts the server whoever has stopped it. */
+  readonly obeysStop: boolean;
+  /** With a stop_command, pgkeeper's own stops may be stop jobs too. */
+  readonly hasStopCommand: () => boolean;
+  readonly find?: (dataDirectory: string) => InstalledUnit | null;
+}
+
+export class ServerUnit {
+  readonly #options: ServerUnitOptions;
+  #installed: InstalledUnit | null = null;
+  /** Somebody has started the server without systemd since the unit was stopped. */
+  #isBypassed = false;
+  /** systemd has announced a stop job that pgkeeper did not cause. */
+  #sawStopJob = false;
+
+  constructor(options: ServerUnitOptions) {
+    this.#options = options;
+  }
+
+  get #unit(): InstalledUnit | null {
+    const find = this.#options.find ?? ((data: string) => (systemdRuns() ? installedUnit(data) : null));
+    this.#installed ??= find(this.#options.dataDirectory());
+    return this.#installed;
+  }
+
+  /** Whether a stop job for the unit has come since its last start. */
+  hasStopJob(): boolean {
+    const unit = this.#unit;
+    return unit !== null && !existsSync(unit.startSocket);
+  }
+
+  /** The name of the unit if root or the package manager has stopped it, or else null. */
+  stoppedByRoot(): string | null {
+    const { obeysStop, hasStopCommand } = this.#options;
+    if (!obeysStop || !this.hasStopJob()) {
+      this.#isBypassed = false;
+      this.#sawStopJob = false;
+      return null;
+    }
+    const isRoots = this.#sawStopJob || !(this.#isBypassed || hasStopCommand());
+    return isRoots ? (this.#unit?.name ?? null) : null;
+  }
+
+  noteStopJob(): void {
+    this.#sawStopJob = true;
+  }
+
+  /** Whether the postmaster runs outside the unit that the server has. */
+  isOutside(postmaster: string): boolean {
+    const name = this.#unit?.name ?? this.#debianUnit();
+    return name !== null && unitInCgroup(textOf(`/proc/${postmaster}/cgroup`)) !== name;
+  }
+
+  /** A server that was started by hand is no longer stopped, so the worker may restart it again. */
+  noteStartOutside(): void {
+    this.#sawStopJob = false;
+    this.#isBypassed = this.hasStopJob();
+  }
+
+  #debianUnit(): string | null {
+    if (!systemdRuns()) return null;
+    const directory = readDataDirectory(this.#options.dataDirectory());
+    return typeof directory === 'string' ? null : debianUnit(directory.configFile);
+  }
+
+  /** Waits while root keeps the unit stopped. Returns true if the server runs by then. */
+  async untilStartedByRoot(): Promise<boolean> {
+    while (this.stoppedByRoot() !== null && !(await this.#runs())) await delay(stoppedPollMs);
+    const until = performance.now() + rootStartBoundMs;
+    while (!(await this.#runs())) {
+      if (this.stoppedByRoot() !== null) return this.untilStartedByRoot();
+      if (performance.now() > until) return false;
+      await delay(stoppedPollMs);
+    }
+    return true;
+  }
+
+  async #runs(): Promise<boolean> {
+    return (await runningPostmaster(this.#options.dataDirectory())) !== null;
+  }
+
+  /** Keeps systemd from starting the server while `work` changes its data. */
+  async withoutStarts<T>(work: () => Promise<T>): Promise<T> {
+    const mark = this.#unit?.rejoinMark;
+    if (mark === undefined) return work();
+    try {
+      writeFileSync(mark, '', { flag: 'wx' });
+    } catch {
+      // The folder exists only while the worker's unit runs. The marker of unfinished data blocks starts too.
+    }
+    try {
+      return await work();
+    } finally {
+      rmSync(mark, { force: true });
+    }
+  }
+
+  canStart(): boolean {
+    return this.#unit !== null && (process.getuid?.() === 0 || !this.hasStopJob());
+  }
+
+  /**
+   * Returns null once the server accepts connections, or if it still replays WAL after `boundMs`. Otherwise
+   * returns the reason. It does not wait for the end of the start job, which takes 2 s longer on Debian.
+   */
+  async start(boundMs: number): Promise<string | null> {
+    const unit = this.#unit;
+    if (unit === null) return 'the server has no unit';
+    const data = this.#options.dataDirectory();
+    const job = { output: '', endedAt: Number.POSITIVE_INFINITY };
+    void (this.hasStopJob() ? startAsRoot(unit, boundMs) : startBySocket(unit)).then((output) => {
+      Object.assign(job, { output, endedAt: performance.now() });
+    });
+    const until = performance.now() + boundMs;
+    for (let hasRun = false; ; await delay(readyPollMs)) {
+      const runs = await this.#runs();
+      if (runs && /^(ready|standby)\s*$/m.test(textOf(join(data, 'postmaster.pid')))) return null;
+      hasRun ||= runs;
+      const now = performance.now();
+      if (now < until && (runs || (!hasRun && now < job.endedAt + appearBoundMs))) continue;
+      if (serverProcesses(data).length > 0) return null;
+      const detail = job.output.trim().split('\n').join(' | ');
+      return `starting ${unit.name}: ${detail || `the server does not run; see journalctl -u ${unit.name}`}`;
+    }
+  }
+}
+
+/** Resolves with the output of systemctl when the start job has ended. */
+function startBySocket({ startSocket }: InstalledUnit): Promise<string> {
+  return new Promise((resolve) => {
+    let output = '';
+    connect(startSocket)
+      .unref()
+      .on('data', (chunk) => {
+        output += chunk.toString();
+      })
+      .on('error', (error) => resolve(messageOf(error)))
+      .on('close', () => resolve(output));
+  });
+}
+
+async function startAsRoot({ name }: InstalledUnit, deadlineMs: number): Promise<string> {
+  const args = ['restart', '--no-block', '--job-mode=fail', name];
+  return (await runProgram('systemctl', args, { deadlineMs, readsAll: true })).output;
+}
