@@ -1,0 +1,66 @@
+// `npm run hosts [-- PATTERN]`: installs the .deb on Debian hosts with systemd as PID 1, and runs test/hosts.
+// The hosts are systemd-nspawn containers in network namespaces, so this needs root.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readArguments, wrongUsage } from './arguments.mjs';
+import { baseImage } from './hosts/base-image.mjs';
+import { version } from './package/project.mjs';
+import { build, compile, installDependencies, root } from './setup.mjs';
+import { jobsIn, withEnvironment } from './tests/jobs.mjs';
+import { minute, round } from './tests/rounds.mjs';
+import { finish } from './tests/summary.mjs';
+
+const usage = `npm run hosts [-- PATTERN]   (root only)
+  PATTERN   run only the files of test/hosts whose path contains it`;
+const [pattern = ''] = readArguments({ usage, options: {}, positionals: 1 }).positionals;
+const jobs = jobsIn('hosts', pattern);
+if (jobs.length === 0) wrongUsage(`no file of test/hosts has "${pattern}" in its path`, usage);
+if (process.getuid() !== 0) wrongUsage('only root can boot the hosts', usage);
+const needs = { debootstrap: 'debootstrap', 'systemd-nspawn': 'systemd-container', ip: 'iproute2' };
+const missing = Object.entries(needs).filter(([program]) => spawnSync(program, ['--version']).error);
+if (missing.length > 0)
+  wrongUsage(`install these first: apt-get install ${missing.map(([, name]) => name).join(' ')}`, usage);
+
+const folder = join(root, 'build', 'hosts');
+
+function buildDeb(checkout, release, ...options) {
+  const args = [join(checkout, 'scripts', 'package.mjs'), '--format', 'deb', '--out', folder, ...options];
+  const text = execFileSync(process.execPath, args, { encoding: 'utf8' });
+  const file = /^(\/.*\.deb) /m.exec(text)?.[1];
+  if (file === undefined) throw new Error(`the .deb of ${release} was not built:\n${text}`);
+  return file;
+}
+
+/** The package of the last release, from git history. It is built once. */
+function releasedDeb() {
+  const architecture = execFileSync('dpkg', ['--print-architecture'], { encoding: 'utf8' }).trim();
+  const file = join(folder, `pgkeeper_0.3.0_${architecture}.deb`);
+  if (existsSync(file)) return file;
+  const checkout = mkdtempSync(join(tmpdir(), 'pgkeeper-released-'));
+  try {
+    const input = execFileSync('git', ['-C', root, 'archive', 'dca8a8db'], { maxBuffer: 100_000_000 });
+    execFileSync('tar', ['x', '-C', checkout], { input });
+    symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'));
+    execFileSync(process.execPath, [join(checkout, 'scripts', 'build.mjs')]);
+    return buildDeb(checkout, '0.3.0', '--no-build');
+  } finally {
+    rmSync(checkout, { recursive: true, force: true });
+  }
+}
+
+installDependencies();
+compile();
+build();
+mkdirSync(folder, { recursive: true });
+const environment = {
+  PGKEEPER_HOSTS_IMAGE: baseImage(join(folder, 'image')),
+  PGKEEPER_HOSTS_DEB: buildDeb(root, version, '--no-build'),
+  PGKEEPER_HOSTS_RELEASED_DEB: releasedDeb(),
+};
+await round('hosts with systemd', withEnvironment(jobs, environment), {
+  concurrency: 1,
+  timeoutMs: 40 * minute,
+});
+finish([]);

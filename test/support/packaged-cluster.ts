@@ -1,0 +1,212 @@
+/** A cluster that the .deb, `init` and `join` have set up on hosts with systemd, and a client that writes to it. */
+import assert from 'node:assert/strict';
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import pg from 'pg';
+import type { ClusterStatus } from '../../src/cli/cluster/cluster-status.js';
+import { until } from '../../src/testbed/until.js';
+import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
+import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
+import { bootHosts, network, type SystemdHost } from './systemd-hosts.js';
+
+export const debianData = '/var/lib/postgresql/15/main';
+export const debianUnit = 'postgresql@15-main.service';
+export const asPostgres = 'cd / && sudo -u postgres';
+
+interface Layout {
+  readonly data: string;
+  readonly unit: string;
+}
+
+export const debian: Layout = { data: debianData, unit: debianUnit };
+/** A server that `init` or `join` creates, with the unit that they write. */
+export const usrLocal: Layout = { data: '/usr/local/pgsql/data', unit: 'postgresql-pgkeeper.service' };
+
+export class PackagedCluster {
+  hosts: readonly SystemdHost[] = [];
+  #layouts: readonly Layout[] = [];
+  #writer: Writer | null = null;
+
+  layoutOf(host: SystemdHost) {
+    return this.#layouts[this.hosts.indexOf(host)] as Layout;
+  }
+
+  /** Follows the README. `deb` is `new` or `released`; both are in /srv/share. */
+  async install(deb: 'new' | 'released', layouts: readonly Layout[]) {
+    const { hosts, share } = await bootHosts(layouts.length);
+    this.hosts = hosts;
+    this.#layouts = layouts;
+    copyFileSync(process.env['PGKEEPER_HOSTS_DEB'] ?? '', join(share, 'new.deb'));
+    copyFileSync(process.env['PGKEEPER_HOSTS_RELEASED_DEB'] ?? '', join(share, 'released.deb'));
+    await this.onAll(async (host) => {
+      if (this.layoutOf(host) === debian)
+        await host.run('pg_createcluster 15 main && systemctl daemon-reload && systemctl restart postgresql');
+      else await host.run('install -d -o postgres -g postgres /usr/local/pgsql');
+      await host.run(`apt-get -y install /srv/share/${deb}.deb`);
+    });
+    const [first, ...others] = hosts as [SystemdHost, ...SystemdHost[]];
+    const { data } = this.layoutOf(first);
+    await first.run(
+      `pgkeeper init -D ${data} --name n1 --restart && cp ~postgres/.pgkeeper/*pass* /srv/share/password`,
+    );
+    for (const host of others)
+      await host.run(
+        `pgkeeper join --from ${first.host} --password-file /srv/share/password -D ${this.layoutOf(host).data} --name ${host.name} --force`,
+      );
+    await this.onAll((host) =>
+      host.run(
+        `${asPostgres} psql -Atc 'show hba_file' | xargs sed -i '1i host all postgres ${network}.254/32 trust' && ${asPostgres} psql -c 'select pg_reload_conf()'`,
+      ),
+    );
+    await this.query(first, `create table ${writesTable} (id bigint primary key)`);
+    await this.untilWhole();
+    this.#writer = new Writer({ servers: hosts, number: 1, pauseMs: 5 });
+    this.#writer.start();
+  }
+
+  async end() {
+    await this.#writer?.stop();
+  }
+
+  onAll<T>(work: (host: SystemdHost) => Promise<T>) {
+    return Promise.all(this.hosts.map(work));
+  }
+
+  async query(host: SystemdHost, sql: string, user = 'postgres') {
+    const client = new pg.Client({
+      host: host.host,
+      user,
+      database: 'postgres',
+      connectionTimeoutMillis: 3000,
+    });
+    client.on('error', () => undefined);
+    await client.connect();
+    try {
+      return (await client.query(sql)).rows;
+    } finally {
+      await client.end();
+    }
+  }
+
+  async json(host: SystemdHost, command: string) {
+    return JSON.parse((await host.attempt(`${asPostgres} pgkeeper ${command} --json 2>/dev/null`)).text);
+  }
+
+  /** The status that the first running host shows. */
+  async status(): Promise<ClusterStatus> {
+    for (const host of this.hosts) {
+      const status = await this.json(host, 'status').catch(() => null);
+      if (status !== null) return status;
+    }
+    throw new Error('no host shows a status');
+  }
+
+  named(name: string | null) {
+    const host = this.hosts.find((one) => one.name === name);
+    assert.ok(host !== undefined, `no host is named ${name}`);
+    return host;
+  }
+
+  /** Waits until every node streams and votes, with synchronous replication on. */
+  async untilWhole() {
+    const isWhole = async () => {
+      const status = await this.status();
+      const { nodes, quorum, sync_set: set } = status;
+      const states = nodes.map(({ state }) => state);
+      assert.ok(
+        states.every((state) => state.endsWith(':connected')) &&
+          quorum.held === nodes.length &&
+          set.members.length === nodes.length - 1,
+        `${states.join(' ')}, ${quorum.held} votes, sync ${set.members}; ${status.warnings.join('; ')}`,
+      );
+      const rehearsal = await this.named(status.master).attempt(
+        `${asPostgres} pgkeeper switchover --dry-run`,
+      );
+      assert.doesNotMatch(rehearsal.text, /^NOT /m);
+      return status;
+    };
+    const { master, epoch } = await until('the cluster is whole', isWhole, 180_000);
+    const standbys = this.hosts.filter(({ name }) => name !== master) as [SystemdHost, SystemdHost];
+    return { master: this.named(master), standbys, epoch };
+  }
+
+  /** Waits for a write that is sent from now on, to a master other than `except`. */
+  async untilWrites(except: SystemdHost | null = null) {
+    const since = performance.now();
+    const isNew = ({ sentAt, server }: { sentAt: number; server: string }) =>
+      sentAt > since && server !== except?.name;
+    const write = await until(
+      'a write is acknowledged',
+      () => this.#writer?.acknowledged.findLast(isNew),
+      120_000,
+    );
+    return this.named(write.server);
+  }
+
+  /** The longest time without an acknowledged write during `work`, in ms. */
+  async outageOf(work: () => Promise<unknown>) {
+    await this.untilWrites();
+    const rows = this.#writer?.acknowledged ?? [];
+    const first = rows.length - 1;
+    await work();
+    await this.untilWrites();
+    const times = rows.slice(first).map(({ at }) => at);
+    return Math.round(times.reduce((longest, at, i) => Math.max(longest, at - (times[i - 1] ?? at)), 0));
+  }
+
+  async postmaster(host: SystemdHost) {
+    return host.run(`head -1 ${this.layoutOf(host).data}/postmaster.pid`);
+  }
+
+  async lastReason(): Promise<string> {
+    const { master } = await this.untilWhole();
+    const rows = await this.query(master, 'select reason from pgkeeper.history order by epoch desc limit 1');
+    return rows[0]?.reason;
+  }
+
+  /** systemd and pg_lsclusters must tell the truth about a running server. */
+  async assertInUnit(host: SystemdHost) {
+    const layout = this.layoutOf(host);
+    await until(`${host.name} runs in ${layout.unit}`, async () => {
+      const shown = await host.run(`systemctl show -p MainPID -p ActiveState ${layout.unit}`);
+      assert.deepEqual(shown.split('\n').sort(), [
+        'ActiveState=active',
+        `MainPID=${await this.postmaster(host)}`,
+      ]);
+      if (layout === debian) assert.match(await host.run('pg_lsclusters'), /^15 +main +5432 online/m);
+      return true;
+    });
+    assert.equal(await host.run('systemctl --failed --plain --no-legend "pg*" "postgresql*"'), '');
+  }
+
+  async assertNothingLost(master: SystemdHost) {
+    const acknowledged = [...(this.#writer?.acknowledged ?? [])];
+    const present = new Set(
+      (await this.query(master, `select id from ${writesTable}`)).map(({ id }) => Number(id)),
+    );
+    assertNoneLost(
+      acknowledged.map(({ id }) => id).filter((id) => !present.has(id)),
+      master.name,
+    );
+    assertNoOverlap(overlapOf(acknowledged));
+  }
+
+  /** Declares a case. Afterwards the cluster must be whole, with every row, and every server in its unit. */
+  step(name: string, work: (note: (text: string) => void) => Promise<void>, { inUnits = true } = {}) {
+    test(name, async (context) => {
+      const since = Math.floor(Date.now() / 1000);
+      try {
+        await work((text) => context.diagnostic(text));
+        const { master } = await this.untilWhole();
+        await this.untilWrites();
+        await this.assertNothingLost(master);
+        if (inUnits) await this.onAll((host) => this.assertInUnit(host));
+      } catch (error) {
+        const journal = `journalctl --since @${since} -o short-precise -n 70 --no-pager | cut -c8-260`;
+        const logs = await this.onAll(async (host) => (await host.attempt(journal)).text);
+        throw withLogs(error, logs.join('\n'));
+      }
+    });
+  }
+}
