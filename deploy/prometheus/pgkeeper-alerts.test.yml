@@ -332,3 +332,20 @@ tests:
             exp_annotations:
               summary: 'Cluster c failed over to n2.'
               description: 'Run pgkeeper events to see why, and check that the old master has rejoined.'
+
+  - name: a program that stays replaced
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_server_program_replaced{cluster_name="c", node_name="n1"}'
+        values: 0 1x20
+    alert_rule_test:
+      - alertname: PgkeeperProgramReplaced
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: PgkeeperProgramReplaced
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'The PostgreSQL program of n1 in cluster c was replaced on disk.'
+              description: 'A failover may fail until the server is restarted. Run pgkeeper restart --pending.'

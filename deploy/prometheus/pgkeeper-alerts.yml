@@ -150,6 +150,15 @@ groups:
           summary: 'The WAL archive of cluster {{ $labels.cluster_name }} may have a gap.'
           description: 'Take a new base backup. Older backups can be recovered only up to the gap.'
 
+      - alert: PgkeeperProgramReplaced
+        expr: pgkeeper_server_program_replaced == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The PostgreSQL program of {{ $labels.node_name }} in cluster {{ $labels.cluster_name }} was replaced on disk.'
+          description: 'A failover may fail until the server is restarted. Run pgkeeper restart --pending.'
+
       - alert: PgkeeperFailedOver
         expr: increase(pgkeeper_elections_won_total{kind="failover"}[15m]) > 0
         labels:

@@ -1,0 +1,93 @@
+/** What the commands and a stopping master conclude from the workers' reports about their hosts. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { forecastOf } from '../../../src/cli/cluster/forecast.js';
+import { hostFindings } from '../../../src/cli/cluster/host-findings.js';
+import { restartOrder } from '../../../src/cli/commands/restart/order.js';
+import { restartProblem } from '../../../src/cli/commands/restart/readiness.js';
+import { statusOf } from '../../../src/cli/commands/status.js';
+import { handoverTarget } from '../../../src/cli/daemon/handover-target.js';
+import { watchdogTimeMs } from '../../../src/cli/daemon/watchdog-time.js';
+import { type HostCondition, hostNoticeOf } from '../../../src/postgres/host-notices.js';
+import { clusterOf } from '../../support/cluster-polls.js';
+
+const shows = (condition: HostCondition, node: string) => ({
+  poll: { hostNotices: [hostNoticeOf(condition, node)] },
+});
+const noLoss = () => [];
+
+test('status, check and explain name a replaced program, as a warning', () => {
+  const cluster = clusterOf({ n2: shows('replaced', 'n2') });
+  const status = statusOf(cluster);
+  assert.deepEqual(
+    status.nodes.map((node) => node.host_conditions),
+    [[], ['replaced'], []],
+  );
+  for (const warnings of [status.warnings, forecastOf(cluster).warnings])
+    assert.match(
+      warnings.join('\n'),
+      /n2 runs a PostgreSQL program that was replaced on disk.*restart --pending/,
+    );
+  assert.deepEqual(
+    hostFindings(cluster).map(({ level, node }) => [level, node]),
+    [['warning', 'n2']],
+  );
+});
+
+test('a stopped unit is known from the other nodes', () => {
+  const failure = { kind: 'refused', message: 'refused' } as const;
+  const cluster = clusterOf({ n1: shows('stopped', 'n3'), n3: { failure } });
+  assert.match(
+    statusOf(cluster).warnings.join('\n'),
+    /root or the package manager has stopped the unit of n3/,
+  );
+});
+
+test('a standby with a replaced program is restarted even if it does not stream', () => {
+  const n1 = { observation: { replication: [] } };
+  assert.equal(restartProblem(clusterOf({ n1 }), 'n2'), 'n2 does not stream from n1');
+  assert.equal(restartProblem(clusterOf({ n1, n2: shows('replaced', 'n2') }), 'n2'), null);
+});
+
+test('a master without PL/pgSQL restarts in place, after its standbys', () => {
+  const node = (name: string) => ({ name, isSelected: true, isCandidate: true, now: {}, next: {} });
+  const steps = restartOrder({ ...node('n1'), lacksPlpgsql: true }, [node('n2')]);
+  assert.deepEqual(
+    steps.map(({ action }) => action),
+    ['restart-standby', 'restart-master'],
+  );
+});
+
+test('the handover goes to the best node that loses nothing and runs its installed program', () => {
+  assert.deepEqual(handoverTarget(clusterOf(), 'n1', noLoss), { target: 'n2' });
+  assert.deepEqual(handoverTarget(clusterOf({ n2: shows('replaced', 'n2') }), 'n1', noLoss), {
+    target: 'n3',
+  });
+  assert.deepEqual(
+    handoverTarget(clusterOf(), 'n1', (name) => (name === 'n2' ? ['a slot'] : [])),
+    { target: 'n3' },
+  );
+  assert.deepEqual(
+    handoverTarget(clusterOf(), 'n1', () => ['a slot']),
+    { target: null, why: 'a slot' },
+  );
+});
+
+test('there is no handover in a pause, or if the majority would stop too', () => {
+  assert.deepEqual(handoverTarget(clusterOf({}, { pause: 'on' }), 'n1', noLoss), {
+    target: null,
+    why: 'the cluster is paused',
+  });
+  assert.deepEqual(handoverTarget(clusterOf({ n3: shows('stopping', 'n3') }), 'n1', noLoss), {
+    target: null,
+    why: 'only 1 of the 2 needed voters would keep running',
+  });
+});
+
+test('the watchdog time follows lease_ttl, unless the operator has chosen one', () => {
+  assert.equal(watchdogTimeMs(5000, 3000, true), 1500);
+  assert.equal(watchdogTimeMs(5000, 600, true), 1000);
+  assert.equal(watchdogTimeMs(5000, 3000, false), 5000);
+  assert.equal(watchdogTimeMs(5000, 40_000, false), 20_000);
+  assert.equal(watchdogTimeMs(8000, 3000, true), 8000);
+});
