@@ -118,7 +118,8 @@ cluster.step('without handover_on_stop there is a failover, and the server stays
 cluster.step('there is no handover in a pause', async () => {
   const { master } = await cluster.untilWhole();
   await master.run('pgkeeper pause && systemctl stop postgresql && systemctl start postgresql');
-  assert.equal((await cluster.untilWhole()).master, master);
+  assert.equal(await cluster.untilWrites(), master);
+  assert.match(await master.run('journalctl -u pgkeeper -n 50'), /without a handover: the cluster is paused/);
   await master.run('pgkeeper resume');
 });
 

@@ -126,7 +126,7 @@ export class PackagedCluster {
       assert.doesNotMatch(rehearsal.text, /^NOT /m);
       return status;
     };
-    const { master, epoch } = await until('the cluster is whole', isWhole, 180_000);
+    const { master, epoch } = await until('the cluster is whole', isWhole, 90_000);
     const standbys = this.hosts.filter(({ name }) => name !== master) as [SystemdHost, SystemdHost];
     return { master: this.named(master), standbys, epoch };
   }
@@ -177,7 +177,7 @@ export class PackagedCluster {
       if (layout === debian) assert.match(await host.run('pg_lsclusters'), /^15 +main +5432 online/m);
       return true;
     });
-    assert.equal(await host.run('systemctl --failed --plain --no-legend "pg*" "postgresql*"'), '');
+    assert.equal(await host.run('systemctl list-units --failed --plain --no-legend "pg*" "postgresql*"'), '');
   }
 
   async assertNothingLost(master: SystemdHost) {
@@ -203,7 +203,7 @@ export class PackagedCluster {
         await this.assertNothingLost(master);
         if (inUnits) await this.onAll((host) => this.assertInUnit(host));
       } catch (error) {
-        const journal = `journalctl --since @${since} -o short-precise -n 70 --no-pager | cut -c8-260`;
+        const journal = `journalctl --since @${since} -o short-precise -u 'pgkeeper*' -u 'postgresql*' -n 50 | cut -c8-260`;
         const logs = await this.onAll(async (host) => (await host.attempt(journal)).text);
         throw withLogs(error, logs.join('\n'));
       }

@@ -51,11 +51,17 @@ export interface InstalledUnit {
   readonly startSocket: string;
   /** systemd skips every start of the unit while this file exists. The file ends with the worker. */
   readonly rejoinMark: string;
+  /** This folder appears when the unit's start job has ended. */
+  readonly startedMark: string;
 }
 
 /** `worker` is the name of the worker's unit, without ".service". */
 export function runtimePathsOf(worker: string): Omit<InstalledUnit, 'name'> {
-  return { startSocket: `/run/${worker}-start.socket`, rejoinMark: `/run/${worker}/rejoining` };
+  return {
+    startSocket: `/run/${worker}-start.socket`,
+    rejoinMark: `/run/${worker}/rejoining`,
+    startedMark: `/run/${worker}-handover`,
+  };
 }
 
 /** Null unless the start socket of this server is installed. */

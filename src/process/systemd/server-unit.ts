@@ -29,6 +29,8 @@ const stoppedPollMs = 200;
 const appearBoundMs = 2000;
 /** A start by root brings the socket back first. The postmaster follows within this time. */
 const rootStartBoundMs = 5000;
+/** Debian's start job probes the server for 2 s, or for 6 s if it rejects the probe. */
+const startJobBoundMs = 10_000;
 
 export interface ServerUnitOptions {
   readonly dataDirectory: () => string;
@@ -113,10 +115,22 @@ export class ServerUnit {
     return (await runningPostmaster(this.#options.dataDirectory())) !== null;
   }
 
-  /** Keeps systemd from starting the server while `work` changes its data. */
+  /** systemd reports a start as failed if the server stops before the start job has ended. */
+  async #untilStartJobEnds({ startedMark }: InstalledUnit): Promise<void> {
+    const running = await runningPostmaster(this.#options.dataDirectory());
+    if (running === null || this.isOutside(running.pid)) return;
+    const leftMs = Math.min(startJobBoundMs, Number(running.startedAt) * 1000 + startJobBoundMs - Date.now());
+    const until = performance.now() + leftMs;
+    while (!existsSync(startedMark) && !this.hasStopJob() && performance.now() < until)
+      await delay(readyPollMs);
+  }
+
+  /** Keeps systemd from starting the server while `work` stops it and changes its data. */
   async withoutStarts<T>(work: () => Promise<T>): Promise<T> {
-    const mark = this.#unit?.rejoinMark;
-    if (mark === undefined) return work();
+    const unit = this.#unit;
+    if (unit === null) return work();
+    await this.#untilStartJobEnds(unit);
+    const mark = unit.rejoinMark;
     try {
       writeFileSync(mark, '', { flag: 'wx' });
     } catch {

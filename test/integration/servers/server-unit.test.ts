@@ -25,6 +25,7 @@ const installed = {
   name: 'pg.service',
   startSocket: join(folder, 'start'),
   rejoinMark: join(folder, 'rejoining'),
+  startedMark: folder,
 };
 const dataDirectory = () => servers.master.dataDirectory;
 const unit = new ServerUnit({

@@ -9,7 +9,7 @@ import { statusOf } from '../../../src/cli/commands/status.js';
 import { handoverTarget } from '../../../src/cli/daemon/handover-target.js';
 import { watchdogTimeMs } from '../../../src/cli/daemon/watchdog-time.js';
 import { type HostCondition, hostNoticeOf } from '../../../src/postgres/host-notices.js';
-import { clusterOf } from '../../support/cluster-polls.js';
+import { clusterOf, registry } from '../../support/cluster-polls.js';
 
 const shows = (condition: HostCondition, node: string) => ({
   poll: { hostNotices: [hostNoticeOf(condition, node)] },
@@ -74,10 +74,17 @@ test('the handover goes to the best node that loses nothing and runs its install
 });
 
 test('there is no handover in a pause, or if the majority would stop too', () => {
-  assert.deepEqual(handoverTarget(clusterOf({}, { pause: 'on' }), 'n1', noLoss), {
-    target: null,
-    why: 'the cluster is paused',
-  });
+  assert.deepEqual(
+    handoverTarget(
+      clusterOf({}, { nodes: registry.nodes.map((node) => ({ ...node, pause: 'on' })) }),
+      'n1',
+      noLoss,
+    ),
+    {
+      target: null,
+      why: 'the cluster is paused',
+    },
+  );
   assert.deepEqual(handoverTarget(clusterOf({ n3: shows('stopping', 'n3') }), 'n1', noLoss), {
     target: null,
     why: 'only 1 of the 2 needed voters would keep running',

@@ -43,6 +43,7 @@ test('the worker finds the unit of its own server', () => {
     name: server,
     startSocket: '/run/pgkeeper-n2-start.socket',
     rejoinMark: '/run/pgkeeper-n2/rejoining',
+    startedMark: '/run/pgkeeper-n2-handover',
   });
   assert.equal(installedUnit('/usr/local/other', folder), null);
   assert.equal(markedFiles(folder).get(dataDirectory)?.length, files.size + 1);

@@ -30,7 +30,7 @@ export function ownershipFiles(facts: Ownership): ReadonlyMap<string, string> {
   const bodies = {
     [`${stem}-start.socket`]: startSocket(facts, stem),
     [`${stem}-start@.service`]: startService(facts, stem),
-    [`${stem}-handover.service`]: handoverService(facts),
+    [`${stem}-handover.service`]: handoverService(facts, stem),
     [`${facts.server}.d/${dropInName}`]: serverDropIn(facts, stem),
     [`${facts.worker}.d/${dropInName}`]: workerDropIn(facts, stem),
   };
@@ -73,7 +73,7 @@ StandardError=socket
 `;
 }
 
-function handoverService({ server, worker, program, dataDirectory }: Ownership): string {
+function handoverService({ server, worker, program, dataDirectory }: Ownership, stem: string): string {
   const script = 'systemctl list-jobs --no-legend -- "$0" | grep -q " stop " || exit 0; exec "$@"';
   return `[Unit]
 Description=pgkeeper: handover before ${server} stops
@@ -85,6 +85,9 @@ StartLimitIntervalSec=0
 [Service]
 Type=oneshot
 RemainAfterExit=yes
+ExecStart=/bin/true
+# This folder shows the worker that the start of the server has ended.
+RuntimeDirectory=${stem}-handover
 # A restart job stays a restart in place.
 ExecStop=-${command(['/bin/sh', '-c', script, server, ...program, 'before-stop', '-D', dataDirectory])}
 TimeoutStopSec=90s
