@@ -346,6 +346,7 @@ class LocalServerControl implements ServerControl {
   }
 
   async restart(boundMs: number): Promise<void> {
+    this.#refuseStoppedUnit();
     const fencings = this.#fencings;
     await learnLogFile(this.#data).catch(() => undefined);
     const logFile = await logFileForStart(this.#data);

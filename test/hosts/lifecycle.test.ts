@@ -46,6 +46,8 @@ cluster.step('a crashed master comes back in its unit', async () => {
 cluster.step('a crashed standby comes back in its unit', async () => {
   const { standbys } = await cluster.untilWhole();
   const before = await cluster.postmaster(standbys[0]);
+  // This also stops the socket, which must come back by itself.
+  await standbys[0].run("systemctl stop 'pgkeeper*'; systemctl start pgkeeper");
   await standbys[0].run(`kill -9 ${before}`);
   await until('it runs again', async () => (await cluster.postmaster(standbys[0])) !== before);
 });

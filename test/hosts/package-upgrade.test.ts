@@ -32,6 +32,7 @@ cluster.step('the package upgrade and one restart put them back, with no failove
     await host.run('apt-get -y install /srv/share/new.deb');
     await cluster.untilWhole();
   }
+  await cluster.hosts[2]?.run(`systemctl reload ${usrLocal.unit}; sleep 2`);
   assert.deepEqual(await cluster.onAll((host) => cluster.postmaster(host)), servers);
   assert.match(await master.run('systemctl show -P Environment pgkeeper'), /EDITED=yes/);
   assert.match(await master.run('pgkeeper install-units'), /up to date/);

@@ -37,6 +37,8 @@ interface StopPlan {
 }
 
 const pollMs = 100;
+const pauseBoundMs = 30_000;
+const resumeBoundMs = 10_000;
 
 const refused = (message: string, ...hints: readonly string[]): CommandFailure =>
   new CommandFailure(exitCodes.refused, message, hints);
@@ -134,22 +136,49 @@ async function refuseUnableWorker(nodes: Nodes, name: string): Promise<void> {
 }
 
 async function carryOut({ master, others, isPaused, nodes }: StopPlan, timeoutMs: number): Promise<void> {
-  if (master !== null) {
-    say('pausing the cluster');
-    await nodes.on(master, async (client) => {
-      const { confirmed } = await pauseCluster({ client, conninfo: nodes.conninfoOf(master) }, timeoutMs);
-      if (confirmed) return;
-      if (!isPaused) await queryWithDeadline(client, 'select pgkeeper.resume()', [], timeoutMs);
+  if (master !== null) await stopMaster(nodes, master, isPaused, timeoutMs);
+  if (others.length > 0) say(`stopping ${others.join(', ')}`);
+  await Promise.all(others.map((name) => stopServer(nodes, name, 'stop', timeoutMs)));
+}
+
+/** If the master keeps running after all, this ends the pause that it has begun. */
+async function stopMaster(
+  nodes: Nodes,
+  master: string,
+  wasPaused: boolean,
+  timeoutMs: number,
+): Promise<void> {
+  const resume = async (): Promise<void> => {
+    if (wasPaused) return;
+    await nodes
+      .on(master, (client) => queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeBoundMs))
+      .then(
+        () => say('the pause has been ended again'),
+        () => undefined,
+      );
+  };
+  const interrupted = (): void => void resume().then(() => process.kill(process.pid, 'SIGINT'));
+  process.once('SIGINT', interrupted);
+  try {
+    say(
+      wasPaused ? 'the cluster is paused already, and stays paused after its start' : 'pausing the cluster',
+    );
+    const { confirmed } = await nodes.on(master, (client) =>
+      pauseCluster({ client, conninfo: nodes.conninfoOf(master) }, Math.min(timeoutMs, pauseBoundMs)),
+    );
+    if (!confirmed)
       throw refused(
         `the worker of ${master} has not acted on the pause; nothing was stopped`,
         'See pgkeeper status.',
       );
-    });
     say(`stopping the master ${master}`);
-    await stopServer(nodes, master, isPaused ? 'stop' : 'stop-resume', timeoutMs);
+    await stopServer(nodes, master, wasPaused ? 'stop' : 'stop-resume', timeoutMs);
+  } catch (error) {
+    await resume();
+    throw error;
+  } finally {
+    process.off('SIGINT', interrupted);
   }
-  if (others.length > 0) say(`stopping ${others.join(', ')}`);
-  await Promise.all(others.map((name) => stopServer(nodes, name, 'stop', timeoutMs)));
 }
 
 async function stopServer(

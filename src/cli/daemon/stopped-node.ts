@@ -76,7 +76,7 @@ interface Sight {
   readonly isPaused: boolean;
 }
 
-const sightSql = `select not pg_is_in_recovery() as "isMaster", pause <> 'off' as "isPaused" from pgkeeper.cluster_plan`;
+const sightSql = `select not pg_is_in_recovery() as "isMaster", pause = 'on' as "isPaused" from pgkeeper.cluster_plan`;
 
 function sightOf({ conninfo }: KnownNode): Promise<Sight> {
   const options = { applicationName: 'pgkeeper stopped', connectTimeoutMs: deadlineMs };

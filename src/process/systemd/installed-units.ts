@@ -84,6 +84,14 @@ export function unitInCgroup(cgroup: string): string | null {
 
 export function debianUnit(configFile: string): string | null {
   const [, version, cluster] =
-    /^\/etc\/postgresql\/([\d.]+)\/([^/]+)\/postgresql\.conf$/.exec(configFile) ?? [];
+    /^\/etc\/postgresql\/([\d.]+)\/([\w.:-]+)\/postgresql\.conf$/.exec(configFile) ?? [];
   return version === undefined ? null : `postgresql@${version}-${cluster}.service`;
+}
+
+/** Debian's packages stop every cluster for an upgrade, and start only those whose start.conf says auto. */
+export function isLeftStoppedByApt(configFile: string): boolean {
+  return (
+    debianUnit(configFile) !== null &&
+    /^\s*(manual|disabled)\b/m.test(textOf(join(configFile, '../start.conf')))
+  );
 }

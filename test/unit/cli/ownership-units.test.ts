@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { ownershipFiles } from '../../../src/cli/commands/setup/ownership-units.js';
 import { serverUnit, withTrackedServer } from '../../../src/cli/commands/setup/unit-files.js';
-import { installedUnit, markedFiles } from '../../../src/process/systemd/installed-units.js';
+import { debianUnit, installedUnit, markedFiles } from '../../../src/process/systemd/installed-units.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const dataDirectory = '/usr/local/pg 100%/"data"';
@@ -52,6 +52,15 @@ test('the worker finds the unit of its own server', () => {
 test('the worker may write to its folders below /usr, and gets no mount elsewhere', () => {
   const lines = files.get('pgkeeper-n2.service.d/pgkeeper-host.conf')?.match(/^ReadWritePaths=.*$/gm);
   assert.deepEqual(lines, ['ReadWritePaths="-/usr/local/pg 100%%"']);
+});
+
+test("a folder that the server's user has named cannot add a line to a unit", () => {
+  const writtenFolders = ['/etc/postgresql/x\nExecStartPre=+/bin/evil'];
+  assert.throws(
+    () => ownershipFiles({ ...facts, server, worker: 'pgkeeper.service', writtenFolders }),
+    /control character/,
+  );
+  assert.equal(debianUnit('/etc/postgresql/15/x\nWants=evil/postgresql.conf'), null);
 });
 
 test('systemd finds nothing wrong with the units', (context) => {

@@ -3,12 +3,14 @@
  * lost power is writable after the boot, until its worker runs. Works only on the server's host, and only if
  * this user can see the unit and the postmaster.
  */
+import { dirname } from 'node:path';
 import type { Registry } from '../../../core/model/types.js';
 import { readDataDirectory } from '../../../process/data-directory.js';
 import { runProgram } from '../../../process/run-command.js';
 import {
   debianUnit,
   installedUnit,
+  isLeftStoppedByApt,
   systemdRuns,
   unitInCgroup,
 } from '../../../process/systemd/installed-units.js';
@@ -45,6 +47,17 @@ function ownershipFindings(node: string, isInstalled: boolean, loaded: LoadedSet
     return warning(
       'the worker cannot start this server in its unit, so after its next start systemctl and apt would not control it',
       'as root on this host:\npgkeeper install-units',
+    );
+  const directory = readDataDirectory(loaded.dataDirectory ?? '');
+  if (typeof directory !== 'string' && isLeftStoppedByApt(directory.configFile))
+    return warning(
+      "an upgrade of PostgreSQL's package would stop this server, and not start it again",
+      `write auto into ${dirname(directory.configFile)}/start.conf; then, as root:\nsystemctl daemon-reload`,
+    );
+  if (isInstalled && /\bsystemctl\b/.test(loaded.settings?.stopCommand ?? ''))
+    return warning(
+      'stop_command calls systemctl, so the worker can take a stop by root or apt for its own, and start the server',
+      'remove start_command and stop_command; the worker starts the server in its unit without them',
     );
   // An operator who has written "off" has chosen.
   if (isInstalled && loaded.values.get('handover_on_stop')?.source.kind === 'default')

@@ -2,10 +2,15 @@
  * `pgkeeper install-units`: gives a node that an earlier release or an operator has installed the units that
  * keep its server inside its own unit. It restarts nothing.
  */
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { runningPostmaster } from '../../../process/log-file.js';
-import { debianUnit, installedUnit, markedFiles } from '../../../process/systemd/installed-units.js';
+import {
+  debianUnit,
+  installedUnit,
+  isLeftStoppedByApt,
+  markedFiles,
+} from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
@@ -22,6 +27,7 @@ import {
   runningUnit,
   type Services,
   systemctl,
+  unitProperty,
 } from './services.js';
 import { withTrackedServer } from './unit-files.js';
 
@@ -83,6 +89,14 @@ async function planFor(dataDirectory: string, givenUnit: string | undefined): Pr
     throw refused(`the unit of the server in ${dataDirectory} is not known`, [
       'Name it: pgkeeper install-units -D DIR --unit postgresql-16.service',
     ]);
+  if (isLeftStoppedByApt(configFile))
+    throw refused(`an upgrade of PostgreSQL's package would stop ${server}, and not start it again`, [
+      `Write auto into ${dirname(configFile)}/start.conf, and run this again.`,
+    ]);
+  if ((await unitProperty(server, 'LoadState')) === 'masked')
+    throw refused(`${server} is masked, so the worker could not start it`, [
+      `Run systemctl unmask ${server}, and then this again.`,
+    ]);
   const program = [process.execPath, realpathSync(process.argv[1] ?? '')];
   const user = ownerFor(dataDirectory).name;
   const files = new Map(ownershipOf({ dataDirectory, configFile, server, worker, user, program }));
@@ -108,8 +122,20 @@ async function existingUnit(given: string): Promise<string> {
 async function install(dataDirectory: string, services: Services): Promise<void> {
   const isNew = installedUnit(dataDirectory) === null;
   const added = [...services.files.keys()].filter((path) => /-(start\.socket|handover\.service)$/.test(path));
+  await keepUntrackedRun(services.server);
   await installServices(services, added);
   // A server that root has stopped stays stopped.
   if (isNew || (await runningPostmaster(dataDirectory)) !== null)
     await systemctl('start', '--no-block', ...added.map((path) => basename(path)));
+}
+
+/**
+ * The server's unit of release 0.3.0 is "active (exited)" until its next start. Without RemainAfterExit, a reload
+ * would stop it. This drop-in ends with the next boot, or with the next run after that start.
+ */
+async function keepUntrackedRun(server: string): Promise<void> {
+  const path = `/run/systemd/system/${server}.d/pgkeeper-untracked.conf`;
+  if ((await unitProperty(server, 'SubState')) !== 'exited') return rmSync(path, { force: true });
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, '[Service]\nRemainAfterExit=yes\n');
 }

@@ -4,7 +4,7 @@
  */
 import { unfinishedPlaces } from '../../../process/copy/unfinished-data.js';
 import { runtimePathsOf, unitMark } from '../../../process/systemd/installed-units.js';
-import { command, unitPath } from './unit-files.js';
+import { command, oneLine, unitPath } from './unit-files.js';
 
 export interface Ownership {
   readonly dataDirectory: string;
@@ -97,10 +97,12 @@ SyslogIdentifier=pgkeeper
 
 function serverDropIn({ dataDirectory }: Ownership, stem: string): string {
   const unfinished = unfinishedPlaces(dataDirectory).map(
-    (path) => `ConditionFileNotEmpty=!${path.replaceAll('%', '%%')}`,
+    (path) => `ConditionFileNotEmpty=!${oneLine(path).replaceAll('%', '%%')}`,
   );
   return `[Unit]
 Wants=${stem}-start.socket ${stem}-handover.service
+# From systemd 249 on, this starts both again if they are stopped beside a running server.
+Upholds=${stem}-start.socket ${stem}-handover.service
 # The worker paces its own starts.
 StartLimitIntervalSec=0
 # Skip a start during a rewind or a copy. The worker starts the server afterwards.

@@ -33,6 +33,11 @@ export async function systemctl(...args: readonly string[]): Promise<void> {
   if (!result.ok) throw new Error(describeFailure(`systemctl ${args.join(' ')}`, result, systemctlBoundMs));
 }
 
+export async function unitProperty(unit: string, name: string): Promise<string> {
+  const args = ['show', '--value', `--property=${name}`, '--', unit];
+  return (await runProgram('systemctl', args, { deadlineMs: systemctlBoundMs, readsAll: true })).output;
+}
+
 export function hasSystemd(): Promise<boolean> {
   return systemctl('show', '--property=Version').then(
     () => true,
@@ -181,13 +186,17 @@ export function installedServices(dataDirectory: string): InstalledServices {
 }
 
 export async function removeServices({ files, server }: InstalledServices): Promise<void> {
-  const units = unitsAmong(files);
-  if (units.length > 0) await systemctl('disable', '--now', ...units);
-  for (const path of files) {
+  const remove = (path: string): void => {
     rmSync(path, { force: true });
     const folder = dirname(path);
     if (folder.endsWith('.d') && readdirSync(folder).length === 0) rmdirSync(folder);
-  }
+  };
+  // The drop-ins go first, because the server's would start the socket again.
+  for (const path of files.filter((one) => one.endsWith('.conf'))) remove(path);
+  await systemctl('daemon-reload');
+  const units = unitsAmong(files);
+  if (units.length > 0) await systemctl('disable', '--now', ...units);
+  for (const path of files.filter((one) => !one.endsWith('.conf'))) remove(path);
   if (server !== null) writeFileSync(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
   await systemctl('daemon-reload');
 }

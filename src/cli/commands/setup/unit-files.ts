@@ -12,16 +12,25 @@ export interface UnitFacts {
   readonly program: readonly string[];
 }
 
+/** A line break would begin a new setting, which systemd would carry out as root. */
+export function oneLine(text: string): string {
+  if (/\p{Cc}/u.test(text))
+    throw new Error(
+      `${JSON.stringify(text)} contains a control character, so it cannot stand in a unit; rename it`,
+    );
+  return text;
+}
+
 /** Quotes a word for a command line of systemd, which expands % and $. */
 export function unitWord(text: string): string {
-  return `"${text.replace(/[\\"]/g, '\\$&').replace(/[%$]/g, '$&$&')}"`;
+  return `"${oneLine(text).replace(/[\\"]/g, '\\$&').replace(/[%$]/g, '$&$&')}"`;
 }
 
 export const command = (words: readonly string[]): string => words.map(unitWord).join(' ');
 
 /** Quotes a path for a setting in which systemd expands only %. */
 export function unitPath(path: string): string {
-  return `"${path.replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`;
+  return `"${oneLine(path).replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`;
 }
 
 const fenceLine = ({ program, dataDirectory }: UnitFacts): string =>
