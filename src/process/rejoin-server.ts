@@ -59,7 +59,7 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
     return renewed;
   });
   // Do not wait for root here. Other nodes wait with their own rejoin until this one has ended.
-  const mayStart = !control.isStoppedByRoot();
+  const mayStart = !(await control.isStoppedByRoot());
   if (detail === null) {
     if (mayStart && control.unfinished() === null) await control.start(startBoundMs);
     throw new Error('an election pointed this server elsewhere meanwhile');

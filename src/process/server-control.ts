@@ -87,7 +87,7 @@ export interface ServerControl {
   start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
   /** Starts the server in the role that its files give it, as an operator would. */
   startAsItIs(boundMs: number): Promise<void>;
-  isStoppedByRoot(): boolean;
+  isStoppedByRoot(): Promise<boolean>;
   /** Keeps systemd from starting the server while `work` changes its data. */
   withoutStarts<T>(work: () => Promise<T>): Promise<T>;
   /** `consumers` has the pids of the logical walsenders. */
@@ -212,9 +212,9 @@ class LocalServerControl implements ServerControl {
   async start(boundMs: number, as: 'standby' | 'master' = 'standby'): Promise<void> {
     const fencings = this.#fencings;
     const logFile = await logFileForStart(this.#data);
+    if (as === 'master') await this.#refuseStoppedUnit();
     // A start as master would remove the fence.
     if (as === 'master' && this.#fencings !== fencings) throw new Error(fencedMeanwhile);
-    if (as === 'master') this.#refuseStoppedUnit();
     endOrphanedRewind(this.#data);
     if (this.unfinished() !== null) throw new Error('the data are half rewound or half copied');
     restoreFromAside(this.#data);
@@ -242,22 +242,22 @@ class LocalServerControl implements ServerControl {
     if (!started) throw new Error(failure);
   }
 
-  isStoppedByRoot(): boolean {
-    return this.#unit.stoppedByRoot() !== null;
+  async isStoppedByRoot(): Promise<boolean> {
+    return (await this.#unit.keptStopped()) !== null;
   }
 
   withoutStarts<T>(work: () => Promise<T>): Promise<T> {
     return this.#unit.withoutStarts(work);
   }
 
-  #refuseStoppedUnit(): void {
-    const unit = this.#unit.stoppedByRoot();
+  async #refuseStoppedUnit(): Promise<void> {
+    const unit = await this.#unit.keptStopped();
     if (unit !== null) throw new Error(`root or the package manager has stopped ${unit}`);
   }
 
   /** Waits while root keeps the unit stopped. True if root's start has brought the server up. */
   async #isStartedByRoot(): Promise<boolean> {
-    const unit = this.#unit.stoppedByRoot();
+    const unit = await this.#unit.keptStopped();
     if (unit === null) return false;
     const why = `root or the package manager has stopped ${unit}`;
     this.#options.onNote?.({ code: 'server-left-alone', details: { what: 'down', why } });
@@ -266,7 +266,7 @@ class LocalServerControl implements ServerControl {
 
   /** Returns null if the server is running, or else the reason. */
   async #startOnce(boundMs: number, logFile: string): Promise<string | null> {
-    this.#refuseStoppedUnit();
+    await this.#refuseStoppedUnit();
     const command = this.#options.startCommand();
     const log = new ServerLog(this.#data, logFile);
     if (command === '' && this.#unit.canStart()) {
@@ -346,8 +346,8 @@ class LocalServerControl implements ServerControl {
   }
 
   async restart(boundMs: number): Promise<void> {
-    this.#refuseStoppedUnit();
     const fencings = this.#fencings;
+    await this.#refuseStoppedUnit();
     await learnLogFile(this.#data).catch(() => undefined);
     const logFile = await logFileForStart(this.#data);
     keepToThisData(this.#data);

@@ -1,6 +1,7 @@
 /** Real minor upgrades of PostgreSQL by apt, on three Debian hosts. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../src/testbed/until.js';
 import { debian, PackagedCluster } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
@@ -86,8 +87,8 @@ cluster.step('an upgrade of all hosts at once', async () => {
 });
 
 for (const [ending, rewindSeconds] of [
-  ['ends after it', 30],
-  ['ends before it', 3],
+  ['ends after it', 40],
+  ['ends before it', 10],
 ] as const)
   cluster.step(`apt during a rewind that ${ending}`, async () => {
     const { master } = await cluster.untilWhole();
@@ -105,13 +106,18 @@ for (const [ending, rewindSeconds] of [
       90_000,
     );
     const since = Math.floor(Date.now() / 1000);
-    await master.run('dpkg --unpack /srv/new/postgresql-15_*.deb');
-    if (rewindSeconds < 10) {
+    // dpkg waits in the old package's prerm until this test lets it go on.
+    await master.run(`rm -f /tmp/go
+      sed -i 's|^stop_version.*|&; until [ -e /tmp/go ]; do sleep 0.1; done|' /var/lib/dpkg/info/postgresql-15.prerm`);
+    const apt = install(master, 'new');
+    if (rewindSeconds < 20) {
       const log = () => master.run(`journalctl -u pgkeeper --since @${since}`);
-      await until('the rewind has ended', async () => /not started, because root/.test(await log()));
+      await until('the rewind has ended', async () => /not started, because root/.test(await log()), 60_000);
+      await delay(5000);
     }
     assert.equal((await master.attempt('pgrep -x postgres')).text, '');
-    await master.run('dpkg --configure -a');
+    await master.run('touch /tmp/go');
+    await apt;
     await cluster.untilWhole();
     await assertRunsInstalledProgram(master);
     assert.match(await master.run(`journalctl -u pgkeeper --since @${since}`), /rewound with pg_rewind/);

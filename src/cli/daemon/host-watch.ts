@@ -76,7 +76,7 @@ export class HostWatch {
   async #examine(): Promise<readonly HostCondition[]> {
     const { dataDirectory, unit } = this.#options;
     const running = await runningPostmaster(dataDirectory);
-    if (running === null) return unit.stoppedByRoot() === null ? [] : ['stopped'];
+    if (running === null) return (await unit.keptStopped()) === null ? [] : ['stopped'];
     const postmaster = `${running.pid} ${running.startedAt}`;
     if (this.#examined.postmaster !== postmaster) {
       this.#examined = { postmaster, isOutside: unit.isOutside(running.pid) };

@@ -14,7 +14,9 @@ import { readDataDirectory } from '../data-directory.js';
 import { runningPostmaster } from '../log-file.js';
 import { serverProcesses } from '../processes.js';
 import { runProgram } from '../run-command.js';
+import { lastBinDirectory } from '../start-configuration.js';
 import { textOf } from '../text-of.js';
+import { isBeingReplaced } from './dpkg.js';
 import {
   debianUnit,
   type InstalledUnit,
@@ -65,7 +67,15 @@ export class ServerUnit {
     return unit !== null && !existsSync(unit.startSocket);
   }
 
-  /** The name of the unit if root or the package manager has stopped it, or else null. */
+  /** The name of the unit while root or the package manager keeps it stopped, or else null. */
+  async keptStopped(): Promise<string | null> {
+    const unit = this.#options.obeysStop ? this.#unit : null;
+    if (unit === null) return null;
+    const isReplacing = await isBeingReplaced(lastBinDirectory(this.#options.dataDirectory()));
+    return this.stoppedByRoot() ?? (isReplacing ? unit.name : null);
+  }
+
+  /** The name of the unit if it has had a stop job that pgkeeper did not cause, or else null. */
   stoppedByRoot(): string | null {
     const { obeysStop, hasStopCommand } = this.#options;
     if (!obeysStop || !this.hasStopJob()) {
@@ -101,10 +111,10 @@ export class ServerUnit {
 
   /** Waits while root keeps the unit stopped. Returns true if the server runs by then. */
   async untilStartedByRoot(): Promise<boolean> {
-    while (this.stoppedByRoot() !== null && !(await this.#runs())) await delay(stoppedPollMs);
+    while ((await this.keptStopped()) !== null && !(await this.#runs())) await delay(stoppedPollMs);
     const until = performance.now() + rootStartBoundMs;
     while (!(await this.#runs())) {
-      if (this.stoppedByRoot() !== null) return this.untilStartedByRoot();
+      if ((await this.keptStopped()) !== null) return this.untilStartedByRoot();
       if (performance.now() > until) return false;
       await delay(stoppedPollMs);
     }
