@@ -3,16 +3,22 @@ import type pg from 'pg';
 import { isoTimeSql, queriesWithin, type Unavailable, unavailableBy } from './optional-objects.js';
 
 /** The values of `history.reason`, each with its text for people. */
-export const changeReasons = {
+const changeReasons = {
   crash: 'crash',
   shutdown: 'shutdown',
   'hung-server': 'hung server',
   'silent-master': 'silent master',
+  'silent-worker': 'silent worker',
   switchover: 'switchover',
   'operator-failover': 'manual failover',
 } as const;
 
 export type ChangeReason = keyof typeof changeReasons;
+
+/** A newer registry may have more reasons than this program. */
+export function reasonText(reason: ChangeReason): string {
+  return changeReasons[reason] ?? reason;
+}
 
 /** An event of the old or the new master during a change. */
 export interface ChangeStep {
@@ -74,10 +80,21 @@ const oldMasterCodes: Readonly<Partial<Record<ChangeReason, readonly string[]>>>
   crash: ['server-crashed'],
   shutdown: ['server-stopped'],
   'hung-server': ['server-frozen'],
+  'silent-worker': ['server-found-fenced'],
   switchover: ['switchover-started', 'handing-over', 'handover-stopped', 'handed-over'],
 };
 
-/** An event of the old master from before it last kept its lease belongs to an earlier fault. */
+/** The indexes have different codes, so each kind of event needs its own subquery. */
+const { switchover: switchoverCodes = [], ...faultCodes } = oldMasterCodes;
+
+/** An event of the old master from before it last kept its lease belongs to an earlier change. */
+const oldMasterSql = (codes: readonly string[]): string => `select e.id, e.at, e.node, e.code, e.sentence
+     from pgkeeper.events e
+     where e.code in ('${codes.join("', '")}') and e.code = any (c.codes) and e.node = c."from" and e.epoch = f.epoch
+       and e.id > coalesce((select max(k.id) from pgkeeper.events k
+                            where k.code = 'lease-kept' and k.node = c."from" and k.epoch = f.epoch), 0)`;
+
+/** As in the view, a fault does not count if the server came back without being fenced. */
 const stepsSql = `select c."lastEvent"::text, ${isoTimeSql('s.at')} as at, s.node, s.code, s.sentence,
     case when s.node = c."to" then round(extract(epoch from s.at - f.at) * 1000)::float8 end as "offsetMs"
   from jsonb_to_recordset($1::jsonb) as c("from" text, "to" text, "firstEvent" bigint, "lastEvent" bigint, codes text[])
@@ -88,12 +105,13 @@ const stepsSql = `select c."lastEvent"::text, ${isoTimeSql('s.at')} as at, s.nod
     (select e.id, e.at, e.node, e.code, e.sentence from pgkeeper.events e
      where e.id > f.id and e.id <= c."lastEvent" and e.node || '' = c."to" order by e.id desc limit ${mostSteps - 1})
     union all
-    (select distinct on (e.code) e.id, e.at, e.node, e.code, e.sentence from pgkeeper.events e
-     where e.code in ('${Object.values(oldMasterCodes).flat().join("', '")}') and e.code = any (c.codes)
-       and e.node = c."from" and e.epoch = f.epoch
-       and e.id > coalesce((select max(k.id) from pgkeeper.events k
-                            where k.code = 'lease-kept' and k.node = c."from" and k.epoch = f.epoch), 0)
-     order by e.code, e.id desc)) s
+    (select distinct on (o.code) o.* from (${oldMasterSql(switchoverCodes)}) o order by o.code, o.id desc)
+    union all
+    (${oldMasterSql(Object.values(faultCodes).flat())}
+       and (select n.code from pgkeeper.events n
+            where n.code in ('server-back', 'server-retired') and n.node = e.node and n.epoch = e.epoch and n.id > e.id
+            order by n.id limit 1) is distinct from 'server-back'
+     order by e.id limit 1)) s
   order by s.node = c."to", s.id`;
 
 type ChangeRow = Omit<MasterChange, 'steps'> & { readonly firstEvent: string; readonly lastEvent: string };

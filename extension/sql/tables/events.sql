@@ -18,6 +18,11 @@ create index events_history on pgkeeper.events (code, node, epoch, id)
     'node-back', 'worker-started', 'server-crashed', 'server-stopped', 'server-frozen', 'switchover-started',
     'handing-over', 'handover-stopped', 'handed-over');
 
+-- What became of a server after a fault.
+create index events_faults on pgkeeper.events (node, epoch, id)
+  where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-back',
+    'server-retired');
+
 comment on table pgkeeper.events is 'History of the cluster: one row per decision.';
 comment on column pgkeeper.events.id is 'Insertion order.';
 comment on column pgkeeper.events.at is 'Time of the event, by the clock of the node that reported it.';
@@ -27,4 +32,5 @@ comment on column pgkeeper.events.code is 'Reason code, the same as in the log.'
 comment on column pgkeeper.events.sentence is 'Description of the event.';
 comment on column pgkeeper.events.details is 'The values behind the description.';
 comment on index pgkeeper.events_history is 'Serves the view pgkeeper.history.';
+comment on index pgkeeper.events_faults is 'Serves the view pgkeeper.history.';
 comment on sequence pgkeeper.events_id_seq is 'Generates events.id.';

@@ -2,9 +2,10 @@
 --
 -- A change is a master-ready event of a node that was not master before. The other columns come from the
 -- events that the same node reported since the previous epoch began. So `downtime` is measured on one clock,
--- and ids give the order. Only `reason` also uses an event of the old master, and ignores its time.
+-- and ids give the order. Only `reason` also uses an event of the old master, and ignores its time. That event
+-- arrives late or never, so the way in which the new master lost its session must be enough in most cases.
 --
--- Every subquery on events must be served by the index events_history, which lists its codes.
+-- Every subquery on events must be served by the index events_history or events_faults, which list their codes.
 
 create view pgkeeper.history as
   select ready.at,
@@ -17,8 +18,11 @@ create view pgkeeper.history as
               when fault.code = 'server-stopped' then 'shutdown'
               when fault.code = 'server-frozen' then 'hung-server'
               -- The guard kills a stalled master, which then looks like a crashed one.
-              when outage.began is not null and lost.details ->> 'failure' = 'timeout' then 'silent-master'
-              when fault.code = 'server-crashed' or suspicion.code = 'master-crashed'
+              when outage.failure in ('timeout', 'unreachable') then 'silent-master'
+              when outage.failure in ('planned-stop', 'shutting-down') then 'shutdown'
+              -- So does a master whose worker hangs or is gone.
+              when outage.worker_silent or fault.code = 'server-found-fenced' then 'silent-worker'
+              when fault.code = 'server-crashed' or outage.failure = 'cut' or suspicion.code = 'master-crashed'
                 or suspicion.details ->> 'failure' = 'refused' then 'crash'
               when suspicion.code is not null then 'silent-master' end as reason,
          -- A negative value means that the clock was set back.
@@ -61,11 +65,12 @@ create view pgkeeper.history as
     where e.code = 'promoting' and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
     order by e.epoch desc, e.id desc limit 1) promotion on true
   -- When the new master lost its session on the old master. An event of an earlier worker process does not
-  -- count: that process may have ended with later events that it could not store.
+  -- count: that process may have ended with later events that it could not store. Nor does the loss of an old
+  -- master that had already come back as a standby. Workers before 0.4.0 do not report `writable`.
   left join lateral (
     select e.id, e.at, e.details from pgkeeper.events e
     where e.code = 'node-lost' and e.node = ready.node and e.epoch = start.epoch and e.id < start.id
-      and e.details ->> 'voter' = old.name
+      and e.details ->> 'voter' = old.name and e.details ->> 'writable' is distinct from 'false'
       and e.id > coalesce((select pg_catalog.max(w.id) from pgkeeper.events w
                            where w.code = 'worker-started' and w.node = ready.node and w.id < start.id), 0)
     order by e.id desc limit 1) lost on true
@@ -75,14 +80,21 @@ create view pgkeeper.history as
     where e.code in ('master-crashed', 'master-suspected') and e.node = ready.node and e.epoch = start.epoch
       and e.id < start.id and e.id > coalesce(lost.id, 0) and start.code <> 'handover-received'
     order by case when lost.id is null then -e.id else e.id end limit 1) suspicion on true
-  -- What the old master's worker last reported about its server. lease-kept means that the server recovered.
+  -- The first fault from which the old master did not recover. It recovered if it got the lease again, or if
+  -- its server came back without being fenced, as after a restart in place.
   left join lateral (
     select e.code from pgkeeper.events e
-    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'lease-kept') and e.node = old.name
-      and e.epoch = start.epoch
-    order by e.id desc limit 1) fault on true
+    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced')
+      and e.node = old.name and e.epoch = start.epoch
+      and e.id > coalesce((select pg_catalog.max(k.id) from pgkeeper.events k
+                           where k.code = 'lease-kept' and k.node = old.name and k.epoch = start.epoch), 0)
+      and (select n.code from pgkeeper.events n
+           where n.code in ('server-back', 'server-retired') and n.node = e.node and n.epoch = e.epoch and n.id > e.id
+           order by n.id limit 1) is distinct from 'server-back'
+    order by e.id limit 1) fault on true
   -- The outage began when the session was cut, or with the last answer of a silent master. It had not begun
-  -- while another node still reached the master. If the master answered again, the start is unknown.
+  -- while another node still reached the master. If the master answered again, the start is unknown. With
+  -- `writable` it is known, because a master that had resumed its work would have been lost once more.
   left join lateral (
     select greatest(
       case when lost.details ->> 'failure' = 'timeout' and suspicion.details ->> 'silentMs' ~ '^[0-9]{1,12}$'
@@ -91,11 +103,13 @@ create view pgkeeper.history as
       (select e.at from pgkeeper.events e
        where e.code = 'master-seen-by-peer' and e.node = ready.node and e.epoch = start.epoch
          and e.id > lost.id and e.id < start.id
-       order by e.id desc limit 1)) as began
-    where lost.id is not null and not exists (
+       order by e.id desc limit 1)) as began,
+      lost.details ->> 'failure' as failure,
+      lost.details ->> 'workerSilent' = 'true' as worker_silent
+    where lost.id is not null and (lost.details ->> 'writable' = 'true' and start.code = 'election-started' or not exists (
       select from pgkeeper.events e
       where e.code = 'node-back' and e.node = ready.node and e.epoch = start.epoch
-        and e.id > lost.id and e.id < coalesce(suspicion.id, start.id) and e.details ->> 'voter' = old.name)
+        and e.id > lost.id and e.id < coalesce(suspicion.id, start.id) and e.details ->> 'voter' = old.name))
     offset 0) outage on true
   where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
   order by ready.epoch;

@@ -1,5 +1,5 @@
 /** `pgkeeper history`: prints one line for each change of master. */
-import { changeReasons, type MasterChange, readHistory } from '../../postgres/history.js';
+import { type MasterChange, readHistory, reasonText } from '../../postgres/history.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { withSession } from '../connection/session.js';
 import { grantsHint, sqlFailure } from '../connection/sql-failure.js';
@@ -60,8 +60,7 @@ export function historyLines(changes: readonly MasterChange[]): readonly string[
       epoch,
       from,
       to,
-      // A newer registry may have more reasons than this program.
-      reason === null ? null : (changeReasons[reason] ?? reason),
+      reason === null ? null : reasonText(reason),
       downtimeMs === null ? null : downtimeText(downtimeMs),
     ]),
   );

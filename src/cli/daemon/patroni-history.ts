@@ -1,6 +1,6 @@
 /** The changes of master in the shape of Patroni's `GET /history`. Pure. */
 import { parseLsn } from '../../core/formats/lsn.js';
-import { changeReasons, type MasterChange } from '../../postgres/history.js';
+import { type MasterChange, reasonText } from '../../postgres/history.js';
 
 /** Like a timeline history file, a line has the timeline that ended, and the position where it did. */
 export function patroniHistory(changes: readonly MasterChange[]): readonly (readonly unknown[])[] {
@@ -8,7 +8,7 @@ export function patroniHistory(changes: readonly MasterChange[]): readonly (read
     // A promotion can skip timeline numbers, so the previous change is the better source.
     changes[i - 1]?.timeline ?? (timeline === null ? null : timeline - 1),
     lsn === null ? null : Number(parseLsn(lsn)),
-    reason === null ? null : changeReasons[reason],
+    reason === null ? null : reasonText(reason),
     at.replace('Z', '000+00:00'),
     to,
   ]);

@@ -21,7 +21,7 @@ import {
   type Voter,
 } from '../model/types.js';
 import { ingestRenewal } from './renewal.js';
-import { adopt, followTrace, noteMaster } from './signs-of-life.js';
+import { adopt, followTrace, lastSeenOf, noteMaster } from './signs-of-life.js';
 import { due, isIdle, note, send, type Turn } from './turn.js';
 
 export function linkOf(k: Keeper, name: string): Link | undefined {
@@ -255,7 +255,8 @@ function lost(
     link.misses += 1;
   }
   if (wasOpen && before === null && link.voter !== k.settings.name) {
-    note(k, turn, 'node-lost', { voter: link.voter, failure: event.failure, detail: event.detail });
+    const { failure, detail } = event;
+    note(k, turn, 'node-lost', { voter: link.voter, failure, detail, ...lastSeenOf(k, link) });
   } else noteFailure(k, turn, link, event.failure);
 }
 

@@ -26,6 +26,16 @@ export function followTrace(k: Keeper, link: Link, obs: Observation): void {
   k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);
 }
 
+/**
+ * What the last poll of a lost session showed, for pgkeeper.history. The old master may never report why it
+ * was lost. A working master renews its own vote after a third of lease_ttl.
+ */
+export function lastSeenOf(k: Keeper, { voter, obs, obsAt }: Link): Readonly<Record<string, boolean>> {
+  if (voter !== k.registry?.master) return {};
+  if (obs === null || obs.inRecovery || !Number.isFinite(obsAt)) return { writable: false };
+  return { writable: true, workerSilent: silenceMs(obs, voter) > 0.45 * k.settings.leaseTtlMs };
+}
+
 /** The shortest silence among that worker's sessions, by the voter's wall clock. Infinity = it has none. */
 function silenceMs({ workers }: Observation, worker: string): number {
   let leastMs = Number.POSITIVE_INFINITY;
@@ -40,5 +50,7 @@ function silenceMs({ workers }: Observation, worker: string): number {
 export function adopt(k: Keeper, registry: Registry): void {
   if (k.registry !== null && compareRegistry(registry, k.registry) <= 0) return;
   if (k.registry !== null && registry.epoch > k.registry.epoch) k.seenByPeerAt = k.now;
+  // The next outage is another one, so its first rounds are logged in full again.
+  if (registry.epoch !== k.registry?.epoch) k.said.clear();
   k.registry = registry;
 }

@@ -124,8 +124,8 @@ export const reasons = {
   'standby-behind':
     '{voter} has been at least 16 MB behind for {forMs} ms; it is no synchronous standby while others can take its place',
   'standby-caught-up': '{voter} has caught up, and may be a synchronous standby again',
-  'voter-added': '{voter} is a voter now: {voters} voters, {needed} make a majority',
-  'voter-removed': '{voter} is no longer a voter: {voters} voters, {needed} make a majority',
+  'voter-added': '{voter} is a voter now; voters: {voters}, votes needed: {needed}',
+  'voter-removed': '{voter} is no longer a voter; voters: {voters}, votes needed: {needed}',
   'node-following': '{voter} follows this node',
   'node-lost': '{voter} does not answer ({failure})',
   'cannot-connect': 'cannot use {voter}: {detail}',

@@ -117,12 +117,42 @@ describe('the history of a cluster', { concurrency: false }, () => {
     );
   });
 
-  step('a silent master is one line', async () => {
+  step('a silent master is one line, also after a restart in place', async () => {
+    await three.node('n1').server.restart();
+    await three.untilAllVote('n1');
     const since = performance.now();
     const { newMaster } = await failOver(three.cluster, three.writer, 'freeze');
     const change = await lastChange(newMaster, 3);
     assert.deepEqual([change.old_master, change.reason], ['n1', 'silent-master']);
     // The downtime counts from the last answer, which came before the fault.
     assertDowntime(change, since - failoverTimeMs);
+    await three.node('n1').worker.kill();
+    three.node('n1').server.kill();
+    three.node('n1').worker.start();
+  });
+
+  /** The old master's worker reports nothing until the change has been read. */
+  async function reasonAfter(count: number, fault: (old: TestNode) => Promise<void>): Promise<string | null> {
+    const old = await three.master();
+    await three.untilAllVote(old.name);
+    const since = performance.now();
+    await fault(old);
+    const { reason } = await lastChange(await three.untilTakenOver(old, since), count);
+    await old.worker.kill();
+    return reason;
+  }
+
+  step('a hung worker, whose guard kills the server, is no crash', async () => {
+    const old = await three.master();
+    assert.equal(await reasonAfter(4, async ({ worker }) => worker.freeze()), 'silent-worker');
+    old.worker.start();
+  });
+
+  step('a reboot, which stops the worker and then the server, is a shutdown', async () => {
+    const reason = await reasonAfter(5, async ({ worker, server }) => {
+      await worker.stop();
+      await server.stop();
+    });
+    assert.equal(reason, 'shutdown');
   });
 });

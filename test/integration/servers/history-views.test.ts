@@ -95,6 +95,22 @@ describe('the history of masters', { concurrency: false }, () => {
   ];
   const earlierLoss: Event = [10, 1, 'n2', 'node-lost', { voter: 'n1', failure: 'cut' }];
   const ready: Event = [100.5, 3, 'n2', 'master-ready'];
+  const loss = (seconds: number, how: object): Event => [
+    seconds,
+    1,
+    'n2',
+    'node-lost',
+    { voter: 'n1', ...how },
+  ];
+  const back = (seconds: number): Event => [seconds, 1, 'n2', 'node-back', { voter: 'n1' }];
+  const refused: Event = [99, 1, 'n2', 'master-suspected', { silentMs: 3000, failure: 'refused' }];
+  const ofOldMaster = (...codes: readonly string[]) => codes.map((code): Event => [20, 1, 'n1', code]);
+  const restartInPlace = [
+    ...ofOldMaster('server-stopped', 'server-back'),
+    loss(20, { failure: 'planned-stop' }),
+    back(21),
+  ];
+  const backAsStandby = [back(98), refused, loss(99.5, { failure: 'cut', writable: false })];
   const cases: Readonly<Record<string, readonly [readonly Event[], ...(readonly unknown[])[]]>> = {
     'a silent master counts from its last answer': [
       [first, timedOut, suspected, ...elected],
@@ -137,6 +153,50 @@ describe('the history of masters', { concurrency: false }, () => {
       [[1, 1, 'n1', 'server-stopped'], first, cut, crashed, ...elected],
       ['n1', 'n2', 'crash', 500],
     ],
+    'a power cut after a restart in place is a silent master': [
+      [first, ...restartInPlace, timedOut, suspected, ...elected],
+      ['n1', 'n2', 'silent-master', 4500],
+    ],
+    'a crash after a restart in place is a crash': [
+      [first, ...restartInPlace, cut, crashed, ...elected],
+      ['n1', 'n2', 'crash', 500],
+    ],
+    'a fenced server that came back as a standby has not recovered': [
+      [
+        first,
+        ...ofOldMaster('server-frozen', 'server-retired', 'server-back'),
+        timedOut,
+        suspected,
+        ...elected,
+      ],
+      ['n1', 'n2', 'hung-server', 4500],
+    ],
+    'a reboot is a shutdown, although the old master reports nothing': [
+      [first, loss(96, { failure: 'planned-stop' }), refused, ...elected],
+      ['n1', 'n2', 'shutdown', 4500],
+    ],
+    'a reboot is a shutdown, although the old master came back as a standby and was lost again': [
+      [first, loss(96, { failure: 'planned-stop', writable: true }), ...backAsStandby, ...elected],
+      ['n1', 'n2', 'shutdown', 4500],
+    ],
+    'a power cut is a silent master, although the host was back before the election': [
+      [first, loss(96, { failure: 'timeout', writable: true }), ...backAsStandby, ...elected],
+      ['n1', 'n2', 'silent-master', 4500],
+    ],
+    "the guard's kill is no crash, even if the next worker reports one": [
+      [
+        first,
+        loss(100, { failure: 'cut', writable: true, workerSilent: true }),
+        crashed,
+        ...elected,
+        ...ofOldMaster('server-crashed'),
+      ],
+      ['n1', 'n2', 'silent-worker', 500],
+    ],
+    'a worker that wakes up reports that its guard killed the server': [
+      [first, cut, crashed, ...elected, ...ofOldMaster('server-found-fenced', 'server-retired')],
+      ['n1', 'n2', 'silent-worker', 500],
+    ],
     'an aborted handover is not the reason': [
       [first, [5, 1, 'n2', 'handover-received', { master: 'n1' }], cut, crashed, ...elected],
       ['n1', 'n2', 'crash', 500],
@@ -169,6 +229,13 @@ describe('the history of masters', { concurrency: false }, () => {
       await store(...events);
       assert.deepEqual(await summary(), expected);
     });
+
+  test('the steps of a reboot do not show an earlier restart in place', async () => {
+    await store(first, ...restartInPlace, loss(96, { failure: 'planned-stop' }), refused, ...elected);
+    const [change] = await changes();
+    assert.equal(change?.reason, 'shutdown');
+    assert.deepEqual(new Set(change.steps.map(({ node }) => node)), new Set(['n2']));
+  });
 
   test('the command prints a table, JSON and steps, and refuses a bad limit', async () => {
     assert.deepEqual(JSON.parse((await history('--json')).out), []);

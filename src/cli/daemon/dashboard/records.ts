@@ -1,7 +1,7 @@
 /** Reads the changes of master and the stored lag samples for the dashboard. */
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Change, type LagSample, type Listing, lagIntervals } from '../../../http/dashboard/data.js';
-import { changeReasons, type MasterChange, readHistory } from '../../../postgres/history.js';
+import { type MasterChange, readHistory, reasonText } from '../../../postgres/history.js';
 import { readLagHistory } from '../../../postgres/lag-history.js';
 import { type NodeAddress, readDeadlineMs, readFromAny } from '../any-node.js';
 
@@ -25,7 +25,7 @@ function changeOf({ epoch, at, from, to, reason, downtimeMs, timeline, lsn, step
     at: Date.parse(at),
     from,
     to,
-    reason: reason && changeReasons[reason],
+    reason: reason && reasonText(reason),
     downtimeMs,
     timeline,
     lsn,

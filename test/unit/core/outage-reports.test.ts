@@ -1,0 +1,35 @@
+/** The events from which pgkeeper.history derives the reason for a change of master. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { adopt, lastSeenOf } from '../../../src/core/links/signs-of-life.js';
+import { newTurn, note } from '../../../src/core/links/turn.js';
+import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
+import type { Observation } from '../../../src/core/model/types.js';
+import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
+
+test('a lost session tells whether the master was writable, and whether its worker was silent', () => {
+  const k = newKeeper(settingsOfN1, 0);
+  k.registry = rowOf(3, 'n2');
+  const seen = (of: Partial<Observation>) => {
+    const obs = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: k.registry, ...of });
+    return lastSeenOf(k, { ...newLink('n2', 0), obs, obsAt: 0 });
+  };
+  const silentFor = (silentMs: number) => ({ workers: [{ name: 'n2', silentMs, fenced: false }] });
+  assert.deepEqual(seen(silentFor(3400)), { writable: true, workerSilent: false });
+  assert.deepEqual(seen(silentFor(6000)), { writable: true, workerSilent: true });
+  assert.deepEqual(seen({ workers: [] }), { writable: true, workerSilent: true });
+  assert.deepEqual(seen({ inRecovery: true }), { writable: false });
+});
+
+test('an election is stored although the outage of the previous epoch had many rounds', () => {
+  const k = newKeeper(settingsOfN1, 0);
+  adopt(k, rowOf(3, 'n2'));
+  for (let round = 0; round < 5; round++) note(k, newTurn(), 'election-started');
+  adopt(k, rowOf(4, 'n2'));
+  note(k, newTurn(), 'election-started');
+  assert.deepEqual(
+    k.journal.map(({ epoch }) => epoch),
+    [3, 3, 3, 4],
+  );
+});
