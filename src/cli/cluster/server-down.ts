@@ -2,7 +2,7 @@
  * Polls the cluster through another node when the requested server is down. For a local server, the data
  * directory gives its last state and the other nodes (pgkeeper.nodes). Changes nothing.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
 import { replicasOf } from '../../core/model/replicas.js';
@@ -14,8 +14,8 @@ import { type DataDirectory, localConninfo, readDataDirectory } from '../../proc
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
 import { serverProcesses } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
-import { textOf } from '../../process/text-of.js';
 import { messageOf } from '../../text/error-text.js';
+import { placesInEnvironment, placesOnHost } from '../connection/local-places.js';
 import {
   ConnectionFailure,
   connect,
@@ -28,6 +28,7 @@ import { isAddressHere } from '../connection/this-host.js';
 import { CommandFailure } from '../terminal/exit-codes.js';
 import { say } from '../terminal/output.js';
 import { type ClusterPoll, pollCluster, pollWithReplicas } from './cluster-poll.js';
+import { latestLogOf } from './latest-log.js';
 
 export interface PollFrom {
   /** Null when no node is registered. */
@@ -36,9 +37,6 @@ export interface PollFrom {
   readonly notes: readonly string[];
 }
 
-/** These places and the environment are searched for the data directory that belongs to a local port. */
-const workerEnvironment = '/etc/pgkeeper.env';
-const debianClusters = '/etc/postgresql';
 /** The connect_timeout for the other nodes, which are tried in parallel. */
 const connectSeconds = '3';
 
@@ -94,11 +92,11 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
   const name =
     lastValue(contents.entries, 'pg_keeper.node_name') ?? process.env['PGKEEPER_NODE_NAME'] ?? null;
   const hasWorker = await workerRuns(path);
+  const log = await latestLogOf(directory);
   const facts = [
     `The server${name === null ? '' : ` of ${name}`} in ${path} is down: ${lastStateOf(directory)}.`,
-    hasWorker
-      ? 'Its worker is running. See journalctl -u pgkeeper, and pgkeeper-start.log in that directory.'
-      : 'Its worker is not running.',
+    ...(log === null ? [] : [`Its log is ${log}.`]),
+    hasWorker ? 'Its worker is running. See journalctl -u pgkeeper.' : 'Its worker is not running.',
   ];
   const others = knownNodes(path).filter((node) => node.name !== name);
   for (const node of await answering(others)) {
@@ -120,7 +118,7 @@ const unknownDirectory =
   'If that is a local server, set PGDATA to its data directory. pgkeeper then asks the other nodes instead.';
 
 const removedText =
-  'It was removed from the cluster: do not start it with its old data. Use pgkeeper clone to make it a standby again (docs/tasks.md, "A host is gone for good").';
+  'It was removed from the cluster: do not start it with its old data. Use pgkeeper join --force to make it a standby again (docs/tasks.md, "A host is gone for good").';
 
 /** Returns the reachable nodes, in order of registration. */
 async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNode[]> {
@@ -167,7 +165,7 @@ function endOf(path: string): string {
 /** Finds the data directory of the local server that `conninfo` points to, or returns null. */
 export function localDirectory(conninfo: string): DataDirectory | null {
   const { port } = targetOf(conninfo);
-  for (const place of places()) {
+  for (const place of [...placesInEnvironment(), ...placesOnHost()]) {
     const directory = readDataDirectory(place);
     if (typeof directory !== 'string' && targetOf(localConninfo(directory)).port === port) return directory;
   }
@@ -177,19 +175,4 @@ export function localDirectory(conninfo: string): DataDirectory | null {
 function isThisHost(conninfo: string): boolean {
   const { host } = targetOf(conninfo);
   return process.platform === 'linux' && isAddressHere(host);
-}
-
-function places(): readonly string[] {
-  const { PGDATA: ofServer, PGKEEPER_DATA_DIRECTORY: ofWorker } = process.env;
-  const inUnit = /^PGKEEPER_DATA_DIRECTORY=["']?([^"'\n]+)/m.exec(textOf(workerEnvironment))?.[1];
-  const debian = foldersIn(debianClusters).flatMap((version) => foldersIn(version));
-  return [ofServer, ofWorker, inUnit, ...debian].flatMap((place) => place || []);
-}
-
-function foldersIn(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder).map((name) => join(folder, name));
-  } catch {
-    return [];
-  }
 }

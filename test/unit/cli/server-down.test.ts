@@ -1,6 +1,6 @@
 /** What `status` and `explain` report about a local server that is down. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
@@ -58,6 +58,21 @@ test('the error names the node, its role at the next start, its worker and the u
     (await failureAt(`host=${directory} port=${port} user=x`)).hints.join(),
     /would start as a standby\./,
   );
+});
+
+test('the log that is named exists, and is the one that was written last', async () => {
+  const named = async () =>
+    /Its log is (.*)\.$/m.exec((await failureAt(`host=127.0.0.1 port=${port} user=x`)).hints.join('\n'))?.[1];
+  const logFile = join(directory, 'postgresql-15-main.log');
+  writeFileSync(join(directory, 'pgkeeper.stderr'), JSON.stringify({ dataDirectory: directory, logFile }));
+  assert.equal(await named(), undefined);
+  const [fallback, collected] = [join(directory, 'pgkeeper-start.log'), join(directory, 'Mon.log')];
+  writeFileSync(join(directory, 'current_logfiles'), 'stderr Mon.log\n');
+  for (const [seconds, file] of [fallback, logFile, collected].entries()) {
+    writeFileSync(file, '');
+    utimesSync(file, seconds, seconds);
+    assert.equal(await named(), file);
+  }
 });
 
 test('an unknown local port gets the hint to set PGDATA, and a remote host does not', async () => {
