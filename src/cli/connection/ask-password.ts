@@ -12,7 +12,7 @@ import { hostsOf } from './session.js';
 import { loadRequestOf } from './settings-options.js';
 
 /** Short, because the command waits again for a server that does not answer. */
-const trialMs = 2000;
+export const trialMs = 2000;
 
 export async function askForPassword(command: Command, isForced: boolean): Promise<void> {
   const prompt = isForced ? 'Password: ' : await promptIfNeeded(command);
@@ -31,7 +31,7 @@ async function promptIfNeeded(command: Command): Promise<string | null> {
 }
 
 /** A command that reads the settings may find its server through them, or through the data directory. */
-async function firstConninfo(command: Command): Promise<string> {
+export async function firstConninfo(command: Command): Promise<string> {
   const conninfo = conninfoOf(command.opts());
   if (conninfo !== '' || !command.options.some(({ long }) => long === '--config')) return conninfo;
   return (await loadSettings({ ...loadRequestOf(command.opts()), deadlineMs: trialMs })).ownConninfo;

@@ -35,12 +35,22 @@ export function addConnectionOptions(command: Command): Command {
     .optionsGroup('Options:')
     .hook('preAction', async (self) => {
       const { password } = self.opts<{ password?: boolean }>();
+      if (password !== true && mayBecomeOwner(self)) {
+        const { becomeOwnerIfNeeded } = await import('./root-login.js');
+        await becomeOwnerIfNeeded(self);
+      }
       // A script without a terminal must fail instead of waiting for input. So must a daemon.
       const mayPrompt = (isatty(0) || isatty(2)) && self.name() !== 'worker';
       if (!(password ?? mayPrompt)) return;
       const { askForPassword } = await import('./ask-password.js');
       await askForPassword(self, password === true);
     });
+}
+
+/** `worker` and `rejoin` act on a data directory as root. A settings file may be readable only by root. */
+function mayBecomeOwner(command: Command): boolean {
+  const isRoot = process.getuid?.() === 0;
+  return isRoot && !['worker', 'rejoin'].includes(command.name()) && command.opts()['config'] === undefined;
 }
 
 /** Returns '' if no flag was given, which means libpq's defaults. */
