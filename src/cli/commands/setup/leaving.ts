@@ -72,6 +72,9 @@ export async function waitUntil(
     ]);
 }
 
+/** The step after which the registry and its events are gone. */
+export const removeRegistry = 'remove the registry';
+
 interface Leaving {
   readonly session: Session;
   readonly membership: Membership;
@@ -174,7 +177,7 @@ function masterSteps(leaving: Leaving, hasRegistry: boolean): readonly Step[] {
   };
   const isFromSetup = settingsInBlock(directory.configFile) !== null;
   return [
-    ...(hasRegistry ? [{ text: 'remove the registry', run: dropRegistry }] : []),
+    ...(hasRegistry ? [{ text: removeRegistry, run: dropRegistry }] : []),
     {
       text: 'wait until the worker has released the server',
       run: () => waitUntil('a majority has seen that the registry is gone', timeoutMs, isReleased),

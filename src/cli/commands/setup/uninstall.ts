@@ -22,11 +22,19 @@ import { guardAnswers } from '../check/guard.js';
 import { refused } from '../clone/target.js';
 import { timeoutOf } from '../nodes.js';
 import { removeGateFromFiles } from './gate-setting.js';
-import { leavingSteps, type Membership, readMembership, resetReplication, waitUntil } from './leaving.js';
+import {
+  leavingSteps,
+  type Membership,
+  readMembership,
+  removeRegistry,
+  resetReplication,
+  waitUntil,
+} from './leaving.js';
 import { directoryAt, hbaFileOf, isRunning, reloadServer } from './local-server.js';
 import { editFile, withoutBlock } from './marked-block.js';
 import { isRoot, ownerFor } from './owner.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
+import { savedRegistryIn, saveRegistry, witnessLeftovers } from './saved-registry.js';
 import { removeFromAutoConf } from './server-settings.js';
 import { bypassedUnit, type InstalledServices, installedServices, removeServices } from './services.js';
 import { type Login, withSuperuser } from './superuser.js';
@@ -60,8 +68,18 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
   const login = { owner, username: options.username, dbname: options.dbname ?? configured };
   return withRegistrySession(directory, login, async (session) => {
     const membership = await readMembership(session);
+    const leaving = await leavingSteps({ session, membership, owner, directory, timeoutMs });
+    const saved = leaving.some(({ text }) => text === removeRegistry)
+      ? savedRegistryIn(directory.path)
+      : null;
+    const leftovers = saved === null ? [] : await witnessLeftovers(session.client);
+    const save = (path: string): Step => ({
+      text: `save the registry and its events in ${path}`,
+      run: () => saveRegistry(session.client, owner, path),
+    });
     const steps = [
-      ...(await leavingSteps({ session, membership, owner, directory, timeoutMs })),
+      ...(saved === null ? [] : [save(saved)]),
+      ...leaving,
       ...localSteps(session, membership, directory, services, timeoutMs),
     ];
     const endsCluster = !membership.isStandby && membership.isRegistered && membership.others.length > 0;
@@ -71,6 +89,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
     const others = membership.others.map(({ name }) => name);
     const notes = [
       ...(endsCluster ? [clusterNote(membership)] : []),
+      ...(options.dryRun === true ? leftovers : []),
       ...(unit === null ? [] : [unitNote(unit)]),
       ...(membership.isStandby ? uninstallWarnings(logical) : leavingWarnings(logical, others)),
     ];
@@ -83,9 +102,15 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
       printJson({
         dataDirectory: directory.path,
         plan: steps.map(({ text }) => text),
+        savedRegistry: saved,
+        leftovers,
         dryRun: options.dryRun === true,
       });
     say(options.dryRun === true ? dryRunEnd : await endText(session, membership));
+    if (options.dryRun !== true && saved !== null) {
+      say(`The registry and its events are saved in ${saved}.`);
+      for (const text of leftovers) say(`note: ${text}`);
+    }
     return exitCodes.done;
   });
 }
@@ -105,7 +130,7 @@ async function withRegistrySession<T>(
 
 function clusterNote({ others }: Membership): string {
   const names = others.map(({ name }) => name).join(', ');
-  return `this is the master, so automatic failover ends for ${names} too, and the events are deleted. To remove only this host, run pgkeeper switchover first`;
+  return `this is the master, so automatic failover ends for ${names} too. To remove only this host, run pgkeeper switchover first`;
 }
 
 function unitNote(unit: string): string {
