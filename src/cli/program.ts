@@ -176,7 +176,8 @@ function addNodes(program: Command, finish: Finish): void {
       'Register a node. Register the master first, on the master. For each standby, run it on any node.',
     )
     .argument('<name>', 'name of the node: the application_name in its primary_conninfo')
-    .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
+    .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
+    .option('--password-file <file>', 'file with the password for that connection string');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
     const { runAdd } = await import('./commands/nodes.js');
     finish(await runAdd('node', name, conninfo, options));
@@ -202,7 +203,8 @@ function addWitnesses(program: Command, finish: Finish): void {
         'data. Run it on any node.',
     )
     .argument('<name>', 'name of the witness; no node may have the same')
-    .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
+    .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
+    .option('--password-file <file>', 'file with the password for that connection string');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
     const { runAdd } = await import('./commands/nodes.js');
     finish(await runAdd('witness', name, conninfo, options));

@@ -20,6 +20,7 @@ import { answerBoundMs, type Session } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
+import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
 
 export interface NodeOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -39,14 +40,17 @@ export type VoterKind = 'node' | 'witness';
 export async function runAdd(
   kind: VoterKind,
   name: string,
-  conninfo: string,
-  options: NodeOptions,
+  given: string,
+  options: NodeOptions & PasswordOptions,
 ): Promise<ExitCode> {
-  checkNewServer(kind, name, conninfo);
+  checkNewServer(kind, name, given);
+  const conninfo = withPasswordOfFile(given, options);
   const timeoutMs = timeoutOf(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
     showNotices(client);
-    await call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, conninfo]);
+    await registerWithPrompt(name, conninfo, options, (whole) =>
+      call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, whole]),
+    );
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
   };

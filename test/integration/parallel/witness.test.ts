@@ -3,10 +3,13 @@
  * serve other clusters too.
  */
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { witnessLeftovers } from '../../../src/cli/commands/setup/saved-registry.js';
 import { makeServers } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { pgkeeper } from '../../support/command-line.js';
+import { pgkeeper, startOnTerminal } from '../../support/command-line.js';
 import { FailoverCluster, registryOf, stepsOn } from '../../support/failover-cluster.js';
 import { assertSafe } from '../../support/safety.js';
 import { Witness, witnessRole } from '../../support/witness.js';
@@ -62,6 +65,27 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     assert.deepEqual(await server.query('select * from pgkeeper.witness_info'), []);
   });
 
+  step("the witness's password comes from a file or a prompt, and a script is not asked", async () => {
+    const { server, folder } = witness;
+    const rules = join(server.dataDirectory, 'pg_hba.conf');
+    writeFileSync(rules, `host all guarded 127.0.0.1/32 scram-sha-256\n${readFileSync(rules, 'utf8')}`);
+    await server.query(`create role guarded login password 'it''s secret'; select pg_reload_conf()`);
+    const args = ['add-witness', 'w', server.conninfo('guarded'), ...(await on())];
+    await until('a password is demanded', async () => /--password-file/.test((await pgkeeper(args)).err));
+    // The role lacks a privilege, which shows only after a successful login.
+    const loggedIn = /may not see when the server was started/;
+    const file = join(folder, 'password');
+    writeFileSync(file, "it's secret\n");
+    assert.match((await pgkeeper([...args, '--password-file', file])).err, loggedIn);
+    assert.equal(await startOnTerminal([...args, '-w']).ended, 3);
+    const asking = startOnTerminal(args);
+    await until('it prompts', () => asking.out().includes('Password for user guarded on w: '));
+    asking.child.stdin?.write("it's secret\n");
+    await asking.ended;
+    assert.match(asking.out(), loggedIn);
+    assert.doesNotMatch(asking.out(), /it's secret/);
+  });
+
   step(
     'a new witness votes, stores the cluster state, shows in status and check, and ends the two-node warning',
     async () => {
@@ -94,6 +118,10 @@ describe('two nodes and a witness', { concurrency: false }, () => {
       assert.deepEqual({ role, state }, { role: 'witness', state: 'witness' });
       const twice = await pgkeeper(['add-witness', 'w2', witness.conninfo, ...(await on())]);
       assert.match(twice.err, /registered already, as witness "w"/);
+      const client = await two.node('n1').server.connect();
+      const leftovers = await witnessLeftovers(client).finally(() => client.end());
+      const [, removal] = /^the witness w .* database postgres: DELETE (.*)$/.exec(leftovers.join()) ?? [];
+      assert.equal((await witness.server.query(`select ${removal}`)).length, 1, 'uninstall names its row');
     },
   );
 

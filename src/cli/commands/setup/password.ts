@@ -4,20 +4,17 @@
  * one line in it must match every node.
  */
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
-import { existsSync, lchownSync, readFileSync, statSync } from 'node:fs';
+import { lchownSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../../postgres/passfile.js';
 import { replaceFile } from '../../../process/configuration-change.js';
 import { textOf } from '../../../process/text-of.js';
-import { messageOf } from '../../../text/error-text.js';
-import { promptForPassword } from '../../terminal/password-prompt.js';
-import { type SetupOptions, wrongUsage } from './options.js';
+import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
+import type { SetupOptions } from './options.js';
 import { giveTo, isRoot, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 
 export const workerRole = 'pgkeeper';
 const privateFolderName = '.pgkeeper';
-const longestPassword = 1000;
-const largestFile = 64 * 1024;
 
 export function generatePassword(): string {
   return randomBytes(24).toString('base64url');
@@ -36,38 +33,15 @@ export function newPassfile(owner: ServerOwner, dataDirectory: string): string {
 /** The password from --password-file or -W. Null without either. */
 export async function givenPassword(options: SetupOptions, role: string): Promise<string | null> {
   const { passwordFile, password } = options;
-  if (passwordFile !== undefined) return checked(passwordIn(passwordFile), `--password-file ${passwordFile}`);
+  if (passwordFile !== undefined)
+    return passwordInFile(passwordFile, [
+      'For pgkeeper join, copy it from the host on which pgkeeper init ran, and give the path of the copy.',
+    ]);
   return password === true ? askPassword(role) : null;
 }
 
-export async function askPassword(role: string): Promise<string> {
-  return checked(await promptForPassword(`Password for user ${role}: `), 'the prompt');
-}
-
-/** The first line of the file. That may also be the line of the password file that `init` wrote. */
-function passwordIn(file: string): string {
-  try {
-    const stats = statSync(file);
-    if (stats.isCharacterDevice() || stats.size > largestFile) throw new Error('it is no small text file');
-    const text = readFileSync(file, 'utf8').replace(/^\ufeff/, '');
-    const [line = ''] = text.split(/\r?\n/);
-    return /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
-  } catch (error) {
-    if (!existsSync(file))
-      throw wrongUsage(`--password-file ${file} cannot be read: this host has no such file`, [
-        'For pgkeeper join, copy it from the host on which pgkeeper init ran, and give the path of the copy.',
-      ]);
-    throw wrongUsage(`--password-file ${file} cannot be read: ${messageOf(error)}`);
-  }
-}
-
-function checked(password: string, source: string): string {
-  if (password === '') throw wrongUsage(`${source} gave an empty password`);
-  if (password.length > longestPassword || /[\p{Cc}\ufffd]/u.test(password))
-    throw wrongUsage(
-      `${source}: a password must be UTF-8 text of at most ${longestPassword} characters, without control characters`,
-    );
-  return password;
+export function askPassword(role: string): Promise<string> {
+  return askFor(`user ${role}`);
 }
 
 export function storedPassword(passfile: string, user: string): string | undefined {
