@@ -1,5 +1,5 @@
 /** `pgkeeper init`: makes the first node, from an empty directory or from a running master. */
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { grantsFor } from '../../../postgres/grants.js';
@@ -12,6 +12,7 @@ import { print, printJson, say } from '../../terminal/output.js';
 import { refused } from '../clone/target.js';
 import { newServerRules, workerRules } from './hba-rules.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './init-preparation.js';
+import { type JoinCommands, joinCommands } from './join-commands.js';
 import { directoryAt, hbaFileOf, isRunning, refuseRestartWithoutConsent } from './local-server.js';
 import { backupEnding, blockIn, editFile, withBlock } from './marked-block.js';
 import { createServer } from './new-server.js';
@@ -37,19 +38,20 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
     if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
     await runSteps(steps);
   }
-  const joinLine = joinCommand(ready, options);
+  const commands = joinCommands(ready, options);
   if (options.json === true)
     printJson({
       node: options.name,
       dataDirectory: server.dataDirectory,
       conninfo,
       passfile: ready.passfile,
-      join: joinLine,
+      copy: commands.copy,
+      join: commands.join,
       plan: steps.map(({ text }) => text),
       dryRun: options.dryRun === true,
     });
   if (options.dryRun === true) say(dryRunEnd);
-  else report(ready, options, joinLine);
+  else report(ready, options, commands);
   return exitCodes.done;
 }
 
@@ -134,25 +136,13 @@ async function createRegistry(session: Session, { login, password }: PreparedIni
   );
 }
 
-function joinCommand({ conninfo, passfile }: PreparedInit, options: InitOptions): string {
-  const nextName = options.name.replace(/\d*$/, (number) => String(Number(number || 1) + 1));
-  const words = [
-    ...['pgkeeper', 'join', '--from', withKeywords(conninfo, { passfile: null })],
-    ...['--password-file', options.passwordFile === undefined ? passfile : resolve(options.passwordFile)],
-    ...['-D', resolve(options.dataDirectory), '--name', nextName],
-    ...(options.service ? [] : ['--no-service']),
-  ];
-  return words.map(shellWord).join(' ');
-}
-
-function report({ server }: PreparedInit, options: InitOptions, joinLine: string): void {
+function report({ server }: PreparedInit, options: InitOptions, commands: JoinCommands): void {
   say(`\n${options.name} is the master.`);
   if (server.services === null)
     say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
-  say(
-    'Copy the file after --password-file to each other host. Then run this there, each with its own --name:',
-  );
-  if (options.json === true) say(joinLine);
-  else print(joinLine);
+  say('On each other host, fetch the password file, and then join. Give each host its own --name.');
+  say(commands.copy);
+  if (options.json === true) say(commands.join);
+  else print(commands.join);
   if (options.replicationHost !== undefined) say("Add --replication-host with that host's own address.");
 }
