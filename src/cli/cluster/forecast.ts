@@ -349,7 +349,7 @@ function blockedBy(cluster: ClusterPoll, election: Election, masterAlive: boolea
   if (pauseOf(registry) !== null) blocks.push(pausedText);
   if (lacksVotes(election))
     blocks.push(
-      `no majority: ${votes.reachable} of ${votes.voters} voters available, ${votes.needed} needed`,
+      `no majority: ${votes.reachable} of ${votes.voters} voters ${masterAlive ? 'would be left' : 'available'}, ${votes.needed} needed`,
     );
   if (!satisfied) {
     // Nothing waits while there is a master.

@@ -112,7 +112,7 @@ function lastContactText(node: NodeStatus, registry: Registry): string {
   const master = registry.master === node.name ? 'a master' : `master ${registry.master}`;
   return node.heard_of_master === null
     ? `${node.name} has had no contact with ${master} since it started`
-    : `${node.name} last had contact with ${master} ${ageOf(node.heard_of_master)} ago`;
+    : `${node.name}'s last contact with ${master}: ${ageOf(node.heard_of_master)} ago`;
 }
 
 /** Formats the time since `since`, such as '3 min' or '2 h'. */

@@ -40,6 +40,10 @@ export interface Member {
   readonly address: string | null;
   /** The node from which it streams now. */
   readonly upstream: string | null;
+  /** Its WAL receiver waits for a node that does not answer. The receiver notices that only after a timeout. */
+  readonly isSenderSilent: boolean;
+  /** It does not answer, and was master when it last reported. Another node is master now. */
+  readonly isFormerMaster: boolean;
   /** sync_state in the master's pg_stat_replication. */
   readonly syncState: string | null;
   /** Null while no master answers, because there is no position to compare with. */

@@ -122,6 +122,7 @@ test('the dashboard', async (suite) => {
     old.worker.killNow();
     old.server.kill();
     await shows(page, '#warnings li', /n1 cannot be reached.*Fix: check that host/);
+    await shows(page, '.branch.broken', /no stream seenn1former master/);
     await shows(page, '.change summary', /^n1 → n[23].*without a master/);
     const links = await onMaster.locator('.others a').all();
     assert.deepEqual(
@@ -152,6 +153,8 @@ test('the dashboard', async (suite) => {
     await page.getByRole('button', { name: 'Dark theme' }).click();
     assert.notEqual(await page.evaluate(background), light);
     await assertFits(page);
+    const topOf = async (panel: string) => (await page.locator(panel).boundingBox())?.y ?? Number.NaN;
+    assert.ok((await topOf('#lag')) < (await topOf('#history')), 'old changes push the chart down');
     await screenshot(page, 'phone');
   });
 

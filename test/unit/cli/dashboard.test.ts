@@ -109,3 +109,16 @@ test('the overview has no password, even if an error quotes one', () => {
   assert.match(text, /bad conninfo/);
   assert.doesNotMatch(text, /hunter2/);
 });
+
+test('no stream is drawn from a master that does not answer, and nothing advises its removal', () => {
+  const { members, warnings } = overviewOf(clusterOf({ n1: down })).cluster;
+  for (const { upstream, isSenderSilent } of members.slice(1))
+    assert.deepEqual({ upstream, isSenderSilent }, { upstream: null, isSenderSilent: true });
+  assert.doesNotMatch(JSON.stringify(warnings), /del-node/);
+});
+
+test('a blocked failover counts the voters that would be left while the master lives', () => {
+  const blocked = (poll: ClusterPoll) => overviewOf(poll).cluster.takeover.blockedBy.join();
+  assert.match(blocked(clusterOf({ n3: down })), /1 of 3 voters would be left, 2 needed/);
+  assert.match(blocked(clusterOf({ n1: down, n3: down })), /1 of 3 voters available, 2 needed/);
+});

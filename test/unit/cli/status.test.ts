@@ -121,7 +121,7 @@ test('without a reachable master, each standby shows its last contact', () => {
       n3: { observation: { walReceiver }, poll: { replayedAgeMs: null } },
     }),
   );
-  assert.match(status.warnings.join('\n'), /^n2 last had contact with master n1 12 s ago$/m);
+  assert.match(status.warnings.join('\n'), /^n2's last contact with master n1: 12 s ago$/m);
   assert.match(status.warnings.join('\n'), /^n3 has had no contact with master n1 since it started$/m);
   assert.ok(Math.abs(Date.now() - 12_000 - Date.parse(status.nodes[1]?.heard_of_master ?? '')) < 2000);
   const healthy = statusOf(clusterOf());

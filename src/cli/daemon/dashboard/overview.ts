@@ -62,19 +62,27 @@ function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHold
   return `Each commit waits for ${needed < members.length ? `${needed} of ` : ''}${members.join(', ')}.`;
 }
 
+function streamOf(poll: ClusterPoll, sender: string | null): Pick<Member, 'upstream' | 'isSenderSilent'> {
+  const polled = [...poll.nodes, ...(poll.replicas ?? [])].find(({ voter }) => voter.name === sender);
+  const isSenderSilent = polled?.poll.kind === 'silent';
+  return { upstream: isSenderSilent ? null : sender, isSenderSilent };
+}
+
 function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): Member {
   const polled = poll.nodes.find(({ voter }) => voter.name === node.name);
-  const upstream = polled === undefined ? null : senderOf(poll, polled);
+  const stream = streamOf(poll, polled === undefined ? null : senderOf(poll, polled));
+  const reported = poll.registered.find(({ name }) => name === node.name)?.state ?? '';
   const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';
   const state = lacksWorker ? 'no worker' : node.state;
   return {
     name: node.name,
     role: node.role,
-    level: levelOf(node, poll.registry.master, upstream),
+    level: levelOf(node, poll.registry.master, stream.upstream),
     state: node.disk === null ? state : `${state}, disk ${node.disk}`,
     isReachable: node.reachable,
     address: node.address,
-    upstream,
+    ...stream,
+    isFormerMaster: !node.reachable && node.name !== poll.registry.master && reported.startsWith('master:'),
     syncState: node.sync_state,
     lagBytes: isMasterAlive ? node.lag_bytes : null,
     timeline: node.timeline,
@@ -98,7 +106,8 @@ function replicaMember(poll: ClusterPoll, replica: ReplicaStatus): Member {
     state: delayMs ? `${state}, delayed by ${formatDuration(delayMs)}` : state,
     isReachable: reachable,
     address: replica.address,
-    upstream: replica.streams_from,
+    ...streamOf(poll, replica.streams_from),
+    isFormerMaster: false,
     syncState: null,
     lagBytes: replica.lag_bytes,
     timeline: replica.timeline,

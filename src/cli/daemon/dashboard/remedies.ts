@@ -3,17 +3,14 @@ import type { Warning } from '../../../http/dashboard/data.js';
 
 /** For the warnings whose sentence names no remedy. A unit test keeps these patterns in step with them. */
 const remedies: readonly (readonly [warning: RegExp, remedy: string])[] = [
-  [
-    / cannot be reached from here: /,
-    'check that host, its PostgreSQL server and its worker; if it is gone for good, remove it with pgkeeper del-node or del-witness',
-  ],
+  [/ cannot be reached from here: /, 'check that host, its PostgreSQL server and its worker'],
   [/ has no running worker$/, 'on that host, run systemctl start pgkeeper'],
   [
     / is writable, but /,
     'a promotion looks like this for a moment; if it lasts, keep clients away from that server and read the log of its worker',
   ],
   [
-    / (last had|has had no) contact with /,
+    / (last|has had no) contact with /,
     'bring the master back, or run pgkeeper explain to see what a failover waits for',
   ],
   [/^a different server answers /, 'bring the original server back, or remove the witness and add it again'],

@@ -70,9 +70,14 @@ function lineOf({ upstream, syncState }: Member): 'sync' | 'async' | 'broken' {
 
 const syncLabels: Readonly<Record<string, string>> = { quorum: 'sync (quorum)', potential: 'potential sync' };
 
-function edge({ upstream, syncState, lagBytes, isReachable }: Member, parent: string | null): View {
+function edge(member: Member, parent: string | null): View {
+  const { upstream, syncState, lagBytes, isReachable, isSenderSilent } = member;
   if (upstream === null)
-    return h('div.edge', {}, h('span.mode', {}, isReachable ? 'not streaming' : 'no stream seen'));
+    return h(
+      'div.edge',
+      {},
+      h('span.mode', {}, isReachable && !isSenderSilent ? 'not streaming' : 'no stream seen'),
+    );
   // The label has room for the mode or for the sender, not for both.
   const isPlain = syncState === null;
   const mode = isPlain ? 'streaming' : (syncLabels[syncState] ?? syncState);
@@ -93,7 +98,7 @@ function card(member: Member, cluster: Cluster): View {
   const { name, role, level, state, address, timeline, lsn, voteFor, isReachable } = member;
   const isMaster = name === cluster.master;
   const isActing = isMaster && cluster.takeover.isMasterAlive;
-  const tag = isMaster ? (isActing ? 'master' : 'last master') : role === 'master' ? 'writable' : role;
+  const tag = isMaster ? (isActing ? 'master' : 'last master') : otherTag(member);
   const holder = voteFor === cluster.master && cluster.takeover.isMasterAlive ? 'the master' : voteFor;
   const vote =
     isReachable &&
@@ -114,6 +119,11 @@ function card(member: Member, cluster: Cluster): View {
     facts('place', [address, timeline !== null && `timeline ${timeline}`, lsn]),
     isMaster && votes(cluster),
   );
+}
+
+function otherTag({ role, isFormerMaster }: Member): string {
+  if (isFormerMaster) return 'former master';
+  return role === 'master' ? 'writable' : role;
 }
 
 function facts(kind: string, texts: readonly (string | null | false)[]): View {
