@@ -46,7 +46,7 @@ describe('commands as root', { concurrency: false, skip }, () => {
 
   test("they log in as the server's owner", async () => {
     assert.match(await ends(['status'], 0), /n1 .*master/);
-    assert.match(await ends(['check'], 0), /0 problems/);
+    assert.match(await ends(['check'], 1), /there is only one voter[\s\S]* 0 warnings/);
     assert.match(await ends(['explain'], 0), /n1/);
     assert.match(await ends(['events'], 0), /n1/);
     assert.ok((await ends(['uri'], 0)).includes(`//${owner?.name}@127.0.0.1:${port}/postgres`));
