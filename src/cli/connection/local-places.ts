@@ -1,9 +1,9 @@
 /** Where the data directories of this host's servers may be. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { markedFiles } from '../../process/systemd/installed-units.js';
 import { textOf } from '../../process/text-of.js';
 
-const unitFolder = '/etc/systemd/system';
 const workerEnvironment = '/etc/pgkeeper.env';
 const debianClusters = '/etc/postgresql';
 
@@ -16,20 +16,7 @@ export function placesInEnvironment(): readonly string[] {
 export function placesOnHost(): readonly string[] {
   const byHand = /^PGKEEPER_DATA_DIRECTORY=["']?([^"'\n]+)/m.exec(textOf(workerEnvironment))?.[1];
   const debian = pathsIn(debianClusters).flatMap((version) => pathsIn(version));
-  return [...placesInUnits(unitFolder), ...(byHand === undefined ? [] : [byHand]), ...debian];
-}
-
-/** `init` and `join` name the data directory in the first line of the worker's unit. */
-export function placesInUnits(folder: string): readonly string[] {
-  const units = pathsIn(folder).filter((path) => /\/pgkeeper[^/]*\.service$/.test(path));
-  return units.flatMap((unit) => {
-    const quoted = /^# Written by pgkeeper for the server in (".*")\./.exec(textOf(unit))?.[1];
-    try {
-      return quoted === undefined ? [] : [String(JSON.parse(quoted))];
-    } catch {
-      return [];
-    }
-  });
+  return [...markedFiles().keys(), ...(byHand === undefined ? [] : [byHand]), ...debian];
 }
 
 function pathsIn(folder: string): readonly string[] {

@@ -39,7 +39,10 @@ export async function becomeOwnerIfNeeded(command: Command): Promise<void> {
   if (kind === 'logged-in' || kind === 'timeout') return;
   const server = (await managedServer(given, command.opts()['dataDirectory'])) ?? serverAtSocket(given);
   if (server === null) return;
-  const login = await actingAs(server.owner, () => (mayReadProgram() ? loginOf(server, given, kind) : null));
+  const startsServer = command.name() === 'start';
+  const login = await actingAs(server.owner, () =>
+    mayReadProgram() ? loginOf(server, given, kind, startsServer) : null,
+  );
   if (login === null) return;
   openGivenFiles(command.opts());
   become(server.owner);
@@ -119,7 +122,12 @@ function mayReadProgram(): boolean {
 }
 
 /** The owner's own role comes first. pg_hba.conf may admit only the workers' role. */
-async function loginOf(server: LocalServer, given: string, rootFailure: FailureKind): Promise<string | null> {
+async function loginOf(
+  server: LocalServer,
+  given: string,
+  rootFailure: FailureKind,
+  startsServer: boolean,
+): Promise<string | null> {
   const ofWorker = (keyword: string): string | null => keywordOf(server.workerConninfo, keyword) ?? null;
   const { host, port } = targetOf(server.address);
   const dbname = resolveKeywords(given).get('dbname') ?? ofWorker('dbname') ?? 'postgres';
@@ -133,8 +141,9 @@ async function loginOf(server: LocalServer, given: string, rootFailure: FailureK
     const trial = await tryLogin(login);
     // An existing role "root" keeps its password prompt and its errors.
     if (trial.kind === 'logged-in') return trial.hasRoleRoot && rootFailure === 'auth' ? null : login;
-    // The command reports this failure. With a password file, the owner can also ask the other nodes.
-    if (trial.kind !== 'auth') return passfile === null && trial.kind !== 'missing-database' ? null : login;
+    if (trial.kind === 'missing-database') return login;
+    // The server is down. Without the workers' password file, only root's own may lead to the other nodes.
+    if (trial.kind !== 'auth') return passfile !== null || startsServer ? login : null;
   }
   return null;
 }

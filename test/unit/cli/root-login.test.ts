@@ -1,24 +1,15 @@
-/** How root finds the local server and the user that owns it. */
+/** How root finds the user that owns a server, and acts as that user. */
 import assert from 'node:assert/strict';
 import { chownSync, lchownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { unitMark } from '../../../src/cli/commands/setup/unit-files.js';
 import { accountOwning, actingAs } from '../../../src/cli/connection/accounts.js';
-import { placesInUnits } from '../../../src/cli/connection/local-places.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
 import { textOf } from '../../../src/process/text-of.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-root-'));
 after(() => rmSync(folder, { recursive: true }));
-
-test("the data directory is read from the worker's unit", () => {
-  const path = '/srv/it\'s "a" place';
-  writeFileSync(join(folder, 'pgkeeper-n2.service'), `${unitMark(path)}\n[Unit]\n`);
-  writeFileSync(join(folder, 'pgkeeper.service'), '[Unit]\n');
-  assert.deepEqual(placesInUnits(folder), [path]);
-});
 
 test("root takes the owner's rights, but not through a link of another user", {
   skip: process.getuid?.() !== 0,
