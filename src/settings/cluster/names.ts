@@ -46,7 +46,11 @@ export function canonicalName(given: string): string {
 export function nameProblem(name: string): string | null {
   if (!/^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)*$/.test(name) || /^include(_dir|_if_exists)?$/.test(name))
     return `"${name}" is not the name of a setting`;
+  if (name === 'cluster_name')
+    return `${name} belongs to one node; set it in that node's postgresql.conf, or do you mean ${keeperPrefix}${name}?`;
   if (perNode.has(name)) return `${name} belongs to one node; set it in that node's postgresql.conf`;
+  if (definitionOf(name) !== undefined || keeperPrefix + name === gateSetting)
+    return `PostgreSQL has no setting ${name}; do you mean ${canonicalName(keeperPrefix + name)}?`;
   if (managed.has(name)) return `${name} is managed by pgkeeper on each node, and cannot be set`;
   if (name.startsWith('recovery_target')) return `${name} would keep a standby from following its master`;
   if (perSession.has(name)) return `${name} belongs to one session; use SET there`;

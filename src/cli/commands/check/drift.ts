@@ -1,6 +1,7 @@
 /** Finds PostgreSQL settings that differ between nodes, and so would change with a failover. Pure. */
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { differsByNature, hasPassword } from '../../../settings/cluster/names.js';
+import { withUnit } from '../../../text/setting-units.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { shellWord } from '../../terminal/command-advice.js';
 
@@ -31,33 +32,6 @@ export const valuesInForceSql = `select json_object_agg(lower(name collate "C"),
 /** limits.ts reports these, with the order in which to change them. */
 const reportedElsewhere: readonly string[] = standbyLimits;
 
-const ladders: readonly (readonly (readonly [unit: string, factor: number])[])[] = [
-  [
-    ['B', 1],
-    ['kB', 2 ** 10],
-    ['MB', 2 ** 20],
-    ['GB', 2 ** 30],
-    ['TB', 2 ** 40],
-  ],
-  [
-    ['ms', 1],
-    ['s', 1000],
-    ['min', 60_000],
-    ['h', 3_600_000],
-    ['d', 86_400_000],
-  ],
-];
-
-/** The value as SHOW prints it: in the largest unit that divides it. */
-function shown({ value, unit }: ValueInForce): string {
-  const [, times = '', base] = /^(\d*)(.+)$/.exec(unit ?? '') ?? [];
-  const ladder = ladders.find((steps) => steps.some(([name]) => name === base));
-  if (ladder === undefined || !(Number(value) > 0)) return value;
-  const amount = Number(value) * Number(times || 1) * (ladder.find(([name]) => name === base)?.[1] ?? 1);
-  const [name, factor] = ladder.findLast(([, size]) => amount % size === 0) ?? [];
-  return factor === undefined ? `${value}${unit}` : `${amount / factor}${name}`;
-}
-
 export function driftFindings(servers: readonly Server[]): readonly Finding[] {
   // The master comes first, so that the fix proposes its value.
   const ordered = [...servers].sort((a, b) => Number(a.inRecovery) - Number(b.inRecovery));
@@ -78,7 +52,8 @@ function driftOf(name: string, servers: readonly Server[]): Finding | null {
     const found = server.valuesInForce?.[name];
     if (found === undefined) continue;
     isConfigured ||= found.isConfigured;
-    nodesByValue.set(shown(found), [...(nodesByValue.get(shown(found)) ?? []), server.name]);
+    const shown = withUnit(found.value, found.unit);
+    nodesByValue.set(shown, [...(nodesByValue.get(shown) ?? []), server.name]);
   }
   if (nodesByValue.size < 2 || !isConfigured) return null;
   const quoted = (value: string) => (hasPassword(value) ? 'a value with a password' : `'${value}'`);
