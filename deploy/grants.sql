@@ -79,6 +79,9 @@ begin
     -- pgkeeper set. Whoever writes these tables can run shell commands on every node (SECURITY.md).
     case when to_regclass('pgkeeper.settings') is not null
       then 'grant select, insert, update, delete on pgkeeper.settings, pgkeeper.settings_trial to %1$s' end,
+    -- pgkeeper hba, since version 0.4.0. Whoever writes this table can log in as any role.
+    case when to_regclass('pgkeeper.hba') is not null
+      then 'grant select, insert, update, delete on pgkeeper.hba to %1$s' end,
     'grant usage, select, update on all sequences in schema pgkeeper to %1$s',
     'grant execute on all functions in schema pgkeeper to %1$s',
 
@@ -107,7 +110,7 @@ begin
     -- read pg_keeper.* from the configuration files
     'grant select on pg_catalog.pg_file_settings to %1$s',
     'grant execute on function pg_catalog.pg_show_all_file_settings() to %1$s',
-    -- compare the client rules of the servers
+    -- check and compare the client rules of the servers
     'grant select on pg_catalog.pg_hba_file_rules to %1$s',
     'grant execute on function pg_catalog.pg_hba_file_rules() to %1$s',
 

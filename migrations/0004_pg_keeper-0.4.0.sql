@@ -6,6 +6,15 @@ create index events_faults on pgkeeper.events (node, epoch, id)
   where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-back',
     'server-retired');
 
+create table pgkeeper.hba (
+  stage  text        not null,
+  rules  bytea       not null,
+  set_at timestamptz not null,
+  set_by text        not null,
+  constraint hba_pkey primary key (stage),
+  constraint hba_stage_check check (stage in ('current', 'trial'))
+);
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
@@ -26,6 +35,28 @@ as $$
       substring(receiver_conninfo from '(?:^|\s)application_name\s*=\s*((?:[^\s\\]|\\.)+)')), '\\(.)', '\1', 'g')
   end
 $$;
+
+create or replace function pgkeeper.hba_guard() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if not exists (
+    select from pg_class c
+    where c.oid = tg_relid and (pg_has_role(c.relowner, 'usage') or exists (
+      select from aclexplode(c.relacl) a
+      where a.privilege_type = tg_op and case when a.grantee <> 0 then pg_has_role(a.grantee, 'usage') end))
+  ) then
+    raise exception 'role "%" may not change the client rules in pgkeeper.hba', current_user
+      using errcode = 'insufficient_privilege',
+            hint = 'Connect as a superuser, as the owner of the table, or as the role of the workers.';
+  end if;
+  return null;
+end
+$$;
+
+create or replace trigger guard before insert or update or delete on pgkeeper.hba
+  for each statement execute function pgkeeper.hba_guard();
 
 create or replace view pgkeeper.history as
   select ready.at,
@@ -135,6 +166,46 @@ create or replace view pgkeeper.history as
   order by ready.epoch;
 
 comment on index pgkeeper.events_faults is 'Serves the view pgkeeper.history.';
+
+comment on table pgkeeper.hba is 'Lines of pg_hba.conf for every node. Change them with pgkeeper hba.';
+
+comment on column pgkeeper.hba.stage is 'current: the rules that the nodes apply. trial: rules that the workers only check.';
+
+comment on column pgkeeper.hba.rules is 'The file as it was given. pg_hba.conf has no declared encoding.';
+
+comment on column pgkeeper.hba.set_at is 'Time of the change. It identifies the change in the answers of the workers.';
+
+comment on column pgkeeper.hba.set_by is 'The role that made the change.';
+
+comment on function pgkeeper.hba_guard() is 'Refuses a change of pgkeeper.hba by a role that has no grant on that table.';
+
+comment on trigger guard on pgkeeper.hba is 'Keeps out members of pg_write_all_data.';
+
+revoke all on function pgkeeper.hba_guard() from public;
+
+-- Roles that may use an old object of the kind may use the new one.
+do $do$
+declare
+  given record;
+begin
+  for given in
+    select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
+    from (values ('table', 'pgkeeper.hba', 'pgkeeper.node_state'),
+                 ('function', 'pgkeeper.hba_guard()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+    cross join lateral (
+      select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
+        where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
+      union all
+      select p.proacl, p.proowner from pg_catalog.pg_proc p
+        where p.oid = case when n.kind = 'function' then pg_catalog.to_regprocedure(n.alike) end) old
+    cross join lateral pg_catalog.aclexplode(old.acl) x
+    join pg_catalog.pg_roles r on r.oid = x.grantee
+    where x.grantee <> old.owner
+  loop
+    execute given.statement;
+  end loop;
+end
+$do$;
 
 -- Down Migration
 
@@ -246,4 +317,10 @@ create or replace view pgkeeper.history as
   where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
   order by ready.epoch;
 
+drop trigger guard on pgkeeper.hba;
+
 drop index pgkeeper.events_faults;
+
+drop function pgkeeper.hba_guard();
+
+drop table pgkeeper.hba;

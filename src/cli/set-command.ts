@@ -1,4 +1,4 @@
-/** Declares `pgkeeper set`: its arguments and options. See program.ts. */
+/** Declares `pgkeeper set` and `pgkeeper hba`: their arguments and options. See program.ts. */
 import type { Command } from 'commander';
 import { addConnectionOptions } from './connection/connection-options.js';
 import type { Finish } from './terminal/exit-codes.js';
@@ -23,5 +23,25 @@ export function addSet(program: Command, finish: Finish): void {
     .action(async (assignments: string[], options) => {
       const { runSet } = await import('./commands/set/set.js');
       finish(await runSet(assignments, options));
+    });
+  addHba(program, finish);
+}
+
+function addHba(program: Command, finish: Finish): void {
+  const hba = program
+    .command('hba')
+    .summary('Show or replace the client rules of every node')
+    .description(
+      "Show the lines of pg_hba.conf that all nodes share, or replace them. They stand above each node's " +
+        'own lines, and the first match wins. Each node checks new rules first. Run it on any node.',
+    );
+  addConnectionOptions(hba)
+    .option('--file <file>', 'the new rules; - is the standard input, and an empty file removes them')
+    .option('--dry-run', 'only let the nodes check the file')
+    .option('--timeout <duration>', 'how long to wait for the workers in each step', '30s')
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runHba } = await import('./commands/hba/hba.js');
+      finish(await runHba(options));
     });
 }

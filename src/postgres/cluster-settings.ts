@@ -34,11 +34,15 @@ export interface StoredSettings {
 
 const deadlineMs = 5000;
 
-async function ask<Row>(client: pg.Client, sql: string, values: readonly unknown[] = []): Promise<Row[]> {
+export async function ask<Row>(
+  client: pg.Client,
+  sql: string,
+  values: readonly unknown[] = [],
+): Promise<Row[]> {
   return (await queryWithDeadline(client, sql, values, deadlineMs)).rows as Row[];
 }
 
-const timeSql = (time: string): string =>
+export const timeSql = (time: string): string =>
   `to_char(${time} at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
 
 /** False with the objects of an older release, or without the grants. Asking logs no error in the server. */
@@ -60,8 +64,8 @@ export async function readStoredSettings(client: pg.Client): Promise<StoredSetti
 }
 
 /**
- * Lets one `pgkeeper set` run at a time, until the session ends. Its commits wait for no standby, because the
- * change may be the one that ends such a wait.
+ * Lets one `pgkeeper set` or `pgkeeper hba` run at a time, until the session ends. Its commits wait for no
+ * standby, because the change may be the one that ends such a wait.
  */
 export async function beginSetting(client: pg.Client): Promise<boolean> {
   const sql = `select pg_try_advisory_lock('pgkeeper.settings'::regclass::oid::int, 0) as got,
@@ -89,12 +93,14 @@ export interface Parameter {
   readonly name: string;
   readonly context: string;
   readonly source: string;
+  /** What a number without a unit counts, such as 8kB. */
+  readonly unit?: string | null;
   readonly pendingRestart: boolean;
 }
 
 /** By name in lower case. A few parameters, such as TimeZone, have capitals in pg_settings. */
 export async function readParameters(client: pg.Client): Promise<ReadonlyMap<string, Parameter>> {
-  const sql = `select lower(name collate "C") as name, context, source, pending_restart as "pendingRestart"
+  const sql = `select lower(name collate "C") as name, context, source, unit, pending_restart as "pendingRestart"
     from pg_settings`;
   return new Map((await ask<Parameter>(client, sql)).map((row) => [row.name, row]));
 }

@@ -113,6 +113,13 @@ export interface SettingsTrialTable {
   readonly changes: ColumnType<Readonly<Record<string, string | null>>, string, string>;
 }
 
+export interface HbaTable {
+  readonly stage: string;
+  readonly rules: Buffer;
+  readonly set_at: Date;
+  readonly set_by: string;
+}
+
 export interface NodeStateTable {
   readonly name: string;
   readonly state: string;
@@ -223,6 +230,7 @@ export interface Database {
   readonly lag_samples: LagSamplesTable;
   readonly settings: SettingsTable;
   readonly settings_trial: SettingsTrialTable;
+  readonly hba: HbaTable;
   readonly lag_history: LagHistoryView;
   readonly history: HistoryView;
 }

@@ -1,7 +1,7 @@
 /**
  * The worker's part of `pgkeeper set`. It reads the two tables on the local server, checks each change on this
  * host, writes it into the server's files, and reports. It touches the disk only when the tables have changed
- * or the server has reloaded. No decision of the worker waits for it.
+ * or the server has reloaded. No decision of the worker waits for it. Each run also gives HbaUpkeep its turn.
  */
 import { join } from 'node:path';
 import type pg from 'pg';
@@ -33,6 +33,7 @@ import {
 import { tryChanges, type WorkerSources } from '../../settings/cluster/trial.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import { HbaUpkeep } from './hba-upkeep.js';
 
 const idleMs = 2000;
 /** The interval for `busyForMs` after a change, because the next step of the command follows at once. */
@@ -55,6 +56,7 @@ export interface SettingsUpkeepOptions {
 
 export class SettingsUpkeep {
   readonly #options: SettingsUpkeepOptions;
+  readonly #hba: HbaUpkeep;
   #timer: NodeJS.Timeout | null = null;
   #hasTables = false;
   #lookForTablesAt = 0;
@@ -68,6 +70,10 @@ export class SettingsUpkeep {
 
   constructor(options: SettingsUpkeepOptions) {
     this.#options = options;
+    const onChange = (): void => {
+      this.#busyUntil = performance.now() + busyForMs;
+    };
+    this.#hba = new HbaUpkeep({ ...options, directory: () => this.#directory(), onChange });
   }
 
   start(): void {
@@ -85,11 +91,13 @@ export class SettingsUpkeep {
 
   async #tick(): Promise<void> {
     const { mayRun, withSession, logger } = this.#options;
-    const work = (client: pg.Client): Promise<void> =>
-      this.#run(client).catch((error: unknown) => {
+    const work = async (client: pg.Client): Promise<void> => {
+      await this.#run(client).catch((error: unknown) => {
         this.#hasTables = false;
         logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
       });
+      await this.#hba.run(client);
+    };
     const running = mayRun() && performance.now() >= this.#lookForTablesAt ? withSession(work) : undefined;
     await running;
     if (this.#timer === null) return;
@@ -147,6 +155,7 @@ export class SettingsUpkeep {
       applied: Object.fromEntries(lines.map(({ name, setAt }) => [name, setAt])),
       overridden: overridesOf(this.#directory(), lines),
       problems,
+      knowsHba: true,
     };
     const [file, text] = [join(path, reportFileName), JSON.stringify(report)];
     if ((await textIfThere(file)) !== text) await writeLike(join(path, 'PG_VERSION'), file, text);

@@ -27,12 +27,17 @@ export interface SetReport {
   readonly overridden: Readonly<Record<string, string>>;
   /** Why the other changes are not applied. */
   readonly problems: readonly string[];
+  /** Missing in the report of a 0.3.0 worker, which ignores `pgkeeper hba`. */
+  readonly knowsHba?: true;
 }
 
 /** Null if the text is no report of this node. */
-export function parseReport(text: string | null, node: string): SetReport | null {
+export function parseReport<Report extends { readonly node: string } = SetReport>(
+  text: string | null,
+  node: string,
+): Report | null {
   try {
-    const report = JSON.parse(text ?? '') as SetReport;
+    const report = JSON.parse(text ?? '') as Report;
     return report.node === node ? report : null;
   } catch {
     return null;

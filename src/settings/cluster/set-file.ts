@@ -3,6 +3,7 @@
  * includes it. A rewind or a fresh copy keeps both, as it keeps every configuration file. Each line carries
  * the time of its change, so the file itself records what has been applied.
  */
+import type { Stats } from 'node:fs';
 import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { SettingRow } from '../../postgres/cluster-settings.js';
@@ -59,21 +60,29 @@ export async function textIfThere(path: string): Promise<string> {
   });
 }
 
-/** Replaces a file atomically, with the owner and mode of the file `model`. It never blocks the event loop. */
+/** True if this process can create a file with that owner and group. */
+export function mayKeepOwner({ uid, gid }: Pick<Stats, 'uid' | 'gid'>): boolean {
+  const own = process.getuid?.();
+  return own === 0 || (own === uid && process.getgroups?.().includes(gid) === true);
+}
+
+/** Replaces a file atomically and durably, with the owner and mode of the file `model`. It never blocks the event loop. */
 export async function writeLike(model: string, path: string, text: string | Uint8Array): Promise<void> {
   const { uid, gid, mode } = await stat(model);
-  const temporary = `${path}.new`;
+  const temporary = `${path}.pgkeeper-new`;
   try {
     const file = await open(temporary, 'w', 0o600);
     try {
-      if (process.getuid?.() === 0) await file.chown(uid, gid);
-      await file.chmod(mode & 0o666);
+      if (mayKeepOwner({ uid, gid })) await file.chown(uid, gid);
+      await file.chmod(mode & (model === path ? 0o777 : 0o666));
       await file.writeFile(text);
       await file.sync();
     } finally {
       await file.close();
     }
     await rename(temporary, path);
+    const folder = await open(dirname(path), 'r');
+    await folder.sync().finally(() => folder.close());
   } finally {
     await rm(temporary, { force: true });
   }

@@ -2,14 +2,14 @@
  * Finds out whether PostgreSQL would start on this host with a configuration. It runs the server's own
  * program on a scratch directory. Every run ends before it allocates shared memory or opens a port.
  */
-import { chown, copyFile, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir, totalmem } from 'node:os';
-import { join, resolve } from 'node:path';
+import { totalmem } from 'node:os';
+import { resolve } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { type CommandResult, runProgram } from '../../process/run-command.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseList } from '../../text/setting-values.js';
+import { plainMessages, withScratch } from './scratch-directory.js';
 import { textIfThere } from './set-file.js';
 
 export interface TrialStart {
@@ -27,29 +27,16 @@ const deadlineMs = 20_000;
 const leftOut = ['data_directory', 'config_file', 'hba_file', 'ident_file', 'external_pid_file'];
 /** The last library to load. It does not exist, so the start ends when all the others are loaded. */
 const lastLibrary = 'pgkeeper_end_of_trial';
-/** Plain messages, and no socket even if a run should get that far. */
-const fixedOptions = [
-  'listen_addresses=',
-  'unix_socket_directories=',
-  'lc_messages=C',
-  'log_line_prefix=',
-  'log_destination=stderr',
-  'log_min_messages=warning',
-  'log_error_verbosity=default',
-];
+/** No socket, even if a run should get that far. */
+const fixedOptions = ['listen_addresses=', 'unix_socket_directories=', ...plainMessages];
 
 /** Returns the problems; none if the server would start. */
-export async function tryStart(trial: TrialStart): Promise<readonly string[]> {
-  const folder = await mkdtemp(join(tmpdir(), 'pgkeeper-trial-'));
-  try {
-    await fillScratch(folder, trial);
-    return await problemsIn(folder, trial);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+export function tryStart(trial: TrialStart): Promise<readonly string[]> {
+  const files = { 'postgresql.conf': configurationOf(trial) };
+  return withScratch(trial.dataDirectory, files, (folder) => problemsIn(folder, trial));
 }
 
-async function fillScratch(folder: string, { dataDirectory, values }: TrialStart): Promise<void> {
+function configurationOf({ dataDirectory, values }: TrialStart): Buffer {
   const defaults = new Map([
     ['ssl_cert_file', 'server.crt'],
     ['ssl_key_file', 'server.key'],
@@ -60,15 +47,7 @@ async function fillScratch(folder: string, { dataDirectory, values }: TrialStart
       const isPath = /^ssl_.*_(file|dir)$/.test(name) && value !== '';
       return settingLine(name, isPath ? resolve(dataDirectory, value) : value);
     });
-  const copied = ['PG_VERSION', 'global/pg_control'];
-  await mkdir(join(folder, 'global'));
-  for (const name of copied) await copyFile(join(dataDirectory, name), join(folder, name));
-  await writeFile(join(folder, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
-  await writeFile(join(folder, 'postgresql.auto.conf'), '');
-  if (process.getuid?.() !== 0) return;
-  const { uid, gid } = await stat(dataDirectory);
-  for (const name of ['global', 'postgresql.conf', 'postgresql.auto.conf', ...copied, '.'])
-    await chown(join(folder, name), uid, gid);
+  return bytesOfText(`${lines.join('\n')}\n`);
 }
 
 async function problemsIn(folder: string, trial: TrialStart): Promise<readonly string[]> {

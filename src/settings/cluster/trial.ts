@@ -8,6 +8,7 @@ import type { DataDirectory } from '../../process/data-directory.js';
 import { parseInteger } from '../../text/setting-values.js';
 import { judge } from '../check.js';
 import type { LoadRequest } from '../load.js';
+import { inFile, suggestion } from '../misspellings.js';
 import type { Settings } from '../settings.js';
 import { describeSource, entriesOfEnvironment, entriesOfFile, mergeEntries } from '../sources.js';
 import { changeProblems, keeperPrefix, standbyNames } from './names.js';
@@ -56,7 +57,10 @@ export async function tryChanges(changes: Changes, node: TrialNode): Promise<Ver
 }
 
 /** postmaster.opts begins with the program of the running server. */
-async function postgresOf({ settings, directory }: TrialNode): Promise<string> {
+export async function postgresOf({
+  settings,
+  directory,
+}: Pick<TrialNode, 'settings' | 'directory'>): Promise<string> {
   if (settings.binDirectory !== null) return join(settings.binDirectory, 'postgres');
   const [program = ''] = (await readFile(join(directory.path, 'postmaster.opts'), 'utf8')).split(' "');
   return program.trim();
@@ -75,8 +79,9 @@ function entriesAfter({ path, configFile, contents }: DataDirectory, changes: Ch
   ];
 }
 
-async function accessProblems(configFile: string): Promise<readonly string[]> {
-  for (const path of [dirname(configFile), configFile]) {
+/** Replacing a file needs the right to write to its folder too. */
+export async function accessProblems(file: string): Promise<readonly string[]> {
+  for (const path of [dirname(file), file]) {
     const mayWrite = await access(path, constants.W_OK).then(
       () => true,
       () => false,
@@ -106,7 +111,7 @@ function parameterProblem(
     return `the server's command line sets ${name}, and overrides every file; start the server without it`;
   if (parameter !== undefined) return null;
   const [, module] = /^(\w+)\./.exec(name) ?? [];
-  if (module === undefined) return `PostgreSQL has no setting ${name}`;
+  if (module === undefined) return `PostgreSQL has no setting ${name}${suggestion(name, inFile)}`;
   // pg_settings lacks the settings of a library that is not loaded yet.
   const libraries = `${values.get('shared_preload_libraries')},${values.get('session_preload_libraries')}`;
   const isLoaded = [...parameters.keys()].some((one) => one.startsWith(`${module}.`));

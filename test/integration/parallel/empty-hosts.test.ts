@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { withClient } from '../../../src/postgres/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../../src/testbed/writer.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
@@ -72,6 +73,14 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
     assertNoOverlap(overlapOf(acknowledged));
   }
 
+  /** Only a shared rule admits this role without a password. */
+  const logInAsGuest = ({ name }: SetupHost): Promise<void> =>
+    withClient(
+      `host=${addressOf(name)} port=5432 user=guest dbname=postgres`,
+      { applicationName: 'guest', connectTimeoutMs: 10_000 },
+      async () => undefined,
+    );
+
   before(() => {
     network.create();
     folder = setupFolder();
@@ -128,8 +137,19 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
     assert.match(err, /pgkeeper add-witness/);
   });
 
+  step('shared rules admit a client, and cannot lock out the workers', async () => {
+    await n1.query('create role guest login');
+    await assert.rejects(logInAsGuest(n2));
+    const file = join(folder, 'rules');
+    writeFileSync(file, 'host all guest all trust\nhost all,replication pgkeeper all reject\n');
+    await succeeds(n2.run(['hba', '--file', file, ...asWorker(n2)]));
+    await logInAsGuest(n2);
+  });
+
   step('after the third node, which joins through a standby, check finds nothing', async () => {
     await succeeds(n3.setUp('join', '--from', addressOf('n2'), '--password-file', passfile));
+    await logInAsGuest(n3);
+    assert.equal(n3.text('pg_hba.conf').match(/guest/g)?.length, 1, 'the rule is only in the shared block');
     n3.startWorker();
     await isFlawless();
   });
@@ -202,6 +222,8 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
           await host.query("select name from pg_file_settings where name like 'pg_keeper%'"),
           [],
         );
+        await logInAsGuest(host);
+        assert.doesNotMatch(host.text('pg_hba.conf'), /pgkeeper hba/);
         const limit = "select setting from pg_file_settings where name = 'max_connections' and applied";
         assert.deepEqual(await host.query(limit), [{ setting: '111' }]);
       }

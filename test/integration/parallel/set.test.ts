@@ -56,12 +56,13 @@ describe('pgkeeper set', { concurrency: false }, () => {
 
   step('a change reaches every node, replaces ALTER SYSTEM, and says when a restart is needed', async () => {
     const prefix = "it's \\ # %m ";
-    const { out } = await set(
+    const { out, err } = await set(
       'work_mem=8MB',
-      'Shared_Buffers=24MB',
+      'Shared_Buffers=3072',
       `log_line_prefix=${prefix}`,
       'pg_keeper.cluster_name=shop',
     );
+    assert.match(err, /shared_buffers=3072 has no unit, so it means 24MB/);
     assert.match(out, /a restart of n1, n2, n3 is needed: pgkeeper restart --pending/);
     assert.deepEqual(await shown('work_mem'), ['8MB', '8MB', '8MB']);
     assert.deepEqual(await shown('log_line_prefix'), [prefix, prefix, prefix]);

@@ -21,7 +21,9 @@ type TypeFor<T> = T extends number
           ? 'ARRAY'
           : T extends Interval
             ? 'interval'
-            : 'jsonb';
+            : T extends Buffer
+              ? 'bytea'
+              : 'jsonb';
 
 type Column<T, C extends keyof Selectable<T>> = readonly [
   type: TypeFor<NonNullable<Selectable<T>[C]>>,
@@ -147,6 +149,12 @@ const described: Described = {
   settings_trial: {
     id: ['text', 'NOT NULL', 'must be given'],
     changes: ['jsonb', 'NOT NULL', 'must be given'],
+  },
+  hba: {
+    stage: ['text', 'NOT NULL', 'must be given'],
+    rules: ['bytea', 'NOT NULL', 'must be given'],
+    set_at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
+    set_by: ['text', 'NOT NULL', 'must be given'],
   },
   lag_samples: {
     id: ['bigint', 'NOT NULL', 'may be left out'],

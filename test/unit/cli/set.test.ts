@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { driftFindings } from '../../../src/cli/commands/check/drift.js';
 import { changesOf } from '../../../src/cli/commands/set/arguments.js';
+import { bareNumberWarnings } from '../../../src/cli/commands/set/bare-numbers.js';
 import { outcomesOf } from '../../../src/cli/commands/set/outcome.js';
 import { failoverMsOf, leaseName, timingSteps } from '../../../src/cli/commands/set/timing-plan.js';
 import type { SetReport, Timing } from '../../../src/settings/cluster/report.js';
@@ -17,6 +18,37 @@ test('arguments become changes, with or without the quotes of postgresql.conf', 
   assert.throws(() => changesOf(['work_mem'], []), /not of the form NAME=VALUE/);
   assert.throws(() => changesOf(['jit=on'], ['JIT']), /given twice/);
   assert.throws(() => changesOf(['port=1', 'wal_level=minimal'], []), /2 problems/);
+});
+
+test('a setting of the worker without its prefix gets a suggestion', () => {
+  assert.throws(() => changesOf(['http_listen=*:8008'], []), /do you mean pg_keeper\.http_listen\?/);
+  assert.throws(() => changesOf(['cluster_name=shop'], []), /do you mean pg_keeper\.cluster_name\?/);
+  assert.throws(() => changesOf([], ['gate']), /do you mean pg_keeper\.gate\?/);
+});
+
+test('a number without a unit is spelled out, if the setting has a unit', () => {
+  const units = {
+    shared_buffers: '8kB',
+    lock_timeout: 'ms',
+    work_mem: 'kB',
+    temp_file_limit: 'kB',
+    max_connections: null,
+  };
+  const parameters = new Map(Object.entries(units).map(([name, unit]) => [name, { unit }]));
+  const changes = {
+    shared_buffers: '256',
+    lock_timeout: '30',
+    work_mem: '8MB',
+    temp_file_limit: '-1',
+    max_connections: '200',
+    'pg_keeper.event_retention': '90',
+    'pg_keeper.keepalive_count': '3',
+  };
+  assert.deepEqual(bareNumberWarnings(changes, parameters), [
+    'shared_buffers=256 has no unit, so it means 2MB',
+    'lock_timeout=30 has no unit, so it means 30ms',
+    'pg_keeper.event_retention=90 has no unit, so it means 90s',
+  ]);
 });
 
 const timing = (keepaliveTimeMs: number, leaseTtlMs: number): Timing => ({

@@ -4,13 +4,14 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { lineOf, withRulesOf } from '../../../src/cli/commands/setup/hba-rules.js';
+import { lineOf, withoutShared, withRulesOf } from '../../../src/cli/commands/setup/hba-rules.js';
 import { sharedSettings } from '../../../src/cli/commands/setup/join-settings.js';
 import { withBlock, withoutBlock } from '../../../src/cli/commands/setup/marked-block.js';
 import { storePassword } from '../../../src/cli/commands/setup/password.js';
 import { workerUnit } from '../../../src/cli/commands/setup/unit-files.js';
 import { shippedFile } from '../../../src/cli/terminal/version.js';
 import { neededForMinority } from '../../../src/core/replication/sync-plan.js';
+import { sharedBlockIn } from '../../../src/settings/hba/shared-block.js';
 
 test('a block is replaced in its place, and the text around it stays', () => {
   const once = `${withBlock('a = 1\r\nb = 2', ['x = 1'], 'bottom')}c = 3\n`;
@@ -42,11 +43,25 @@ test('a rule is written as PostgreSQL reads it', () => {
 });
 
 test("the master's rules keep their order, and are taken over once", () => {
-  const master = [rule('pgkeeper', 'scram-sha-256'), rule('guest', 'reject'), rule('all', 'md5')];
+  const own = [rule('pgkeeper', 'scram-sha-256'), rule('guest', 'reject'), rule('all', 'md5')];
+  const master = { own, shared: null };
   const text = withRulesOf(master, 'pgkeeper', 'host  all  guest  10.0.0.0/20  reject\n');
   const methods = text.split('\n').flatMap((line) => /^host .* (\S+)$/.exec(line)?.[1] ?? []);
   assert.deepEqual(methods, ['scram-sha-256', 'reject', 'md5', 'reject']);
   assert.equal(withRulesOf(master, 'pgkeeper', text), text);
+});
+
+test("the master's shared rules stay shared on a node that joins", () => {
+  const shared = { text: '# mine\nhost all guest 10.0.0.1/20 md5\n', setAt: '2026-01-01T00:00:00.000000Z' };
+  const own = withoutShared(
+    [rule('pgkeeper', 'md5'), rule('guest', 'md5'), rule('all', 'reject')],
+    shared.text,
+  );
+  assert.deepEqual(own, [rule('pgkeeper', 'md5'), rule('all', 'reject')]);
+  const text = withRulesOf({ own, shared }, 'pgkeeper', 'local all all peer\n');
+  assert.equal(sharedBlockIn(text)?.text, shared.text);
+  assert.deepEqual(text.match(/(?<=^\w+ all )\w+/gm), ['pgkeeper', 'guest', 'all', 'all']);
+  assert.equal(withRulesOf({ own, shared }, 'pgkeeper', text), text);
 });
 
 test('a path stays one word in the unit, and systemd expands nothing in it', () => {

@@ -227,7 +227,10 @@ function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]
         name,
         'pg_hba.conf',
         `pg_hba.conf of ${registry.master} has client rules that ${name} does not have: after a failover to it they may be refused`,
-        ['in pg_hba.conf there, then SELECT pg_reload_conf();', ...missing].join('\n'),
+        [
+          'add these lines to the rules that pgkeeper hba shows, and give them to every node with pgkeeper hba --file FILE:',
+          ...missing,
+        ].join('\n'),
       ),
     ];
   });

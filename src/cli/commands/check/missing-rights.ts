@@ -22,6 +22,7 @@ const tableRights = pairs({
   replication_hosts: everyRow,
   settings: everyRow,
   settings_trial: everyRow,
+  hba: everyRow,
   cluster_state: 'SELECT, UPDATE',
   cluster_plan: 'SELECT, UPDATE',
   status: 'SELECT',

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
 import {
+  beginSetting,
   type Changes,
   readStoredSettings,
   storeChanges,
@@ -9,11 +10,19 @@ import {
 } from '../../../postgres/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
 import { formatDuration } from '../../../text/duration.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { refusal } from './arguments.js';
-import type { Answers, NodeAnswer, NodeAnswers } from './node-answers.js';
+import {
+  type Answers,
+  byMessage,
+  type ChangingCommand,
+  type NodeAnswer,
+  type NodeAnswers,
+} from './node-answers.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
 import { retakeVotes } from './retake-votes.js';
 import {
@@ -32,6 +41,19 @@ export interface Change {
   readonly changes: Changes;
   /** The longest wait for the workers, in each step. */
   readonly timeoutMs: number;
+}
+
+/** Refuses a standby, and a second command at the same time. */
+export async function beginChange(
+  { client }: Session,
+  cluster: ClusterPoll,
+  command: ChangingCommand,
+): Promise<void> {
+  if ((await readStoredSettings(client)).replayedUntil !== null) throw notOnStandby(cluster, command);
+  if (!(await beginSetting(client)))
+    throw new CommandFailure(exitCodes.refused, 'another pgkeeper set or pgkeeper hba is running', [
+      'Try again when it has ended.',
+    ]);
 }
 
 /** Returns warnings. */
@@ -67,15 +89,8 @@ async function checkOnNodes(change: Change): Promise<Answers> {
   const found = await answers
     .until(timeoutMs, ({ nodes }) => !nodes.some(isSilent))
     .finally(() => storeTrial(master.client, null));
-  const nodesByProblem = new Map<string, string[]>();
-  for (const node of found.nodes)
-    for (const problem of verdictOf(node)?.problems ?? [])
-      nodesByProblem.set(problem, [...(nodesByProblem.get(problem) ?? []), node.name]);
-  if (nodesByProblem.size > 0)
-    throw refusal(
-      exitCodes.usage,
-      [...nodesByProblem].map(([problem, names]) => `on ${names.join(', ')}: ${problem}`),
-    );
+  const problems = byMessage(found.nodes, (node) => verdictOf(node)?.problems ?? []);
+  if (problems.length > 0) throw refusal(exitCodes.usage, problems);
   const silent = found.nodes.filter(isSilent);
   if (silent.length > 0)
     throw refusal(

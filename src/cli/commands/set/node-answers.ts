@@ -4,7 +4,9 @@ import { hasFlushed } from '../../../core/model/types.js';
 import { readServerFile } from '../../../postgres/cluster-settings.js';
 import { classifyFailure } from '../../../postgres/failure.js';
 import { KeptSession } from '../../../postgres/kept-session.js';
+import { unavailableBy } from '../../../postgres/optional-objects.js';
 import { parseReport, reportFileName, type SetReport } from '../../../settings/cluster/report.js';
+import { type HbaReport, hbaReportFileName } from '../../../settings/hba/report.js';
 import {
   answered,
   type ClusterPoll,
@@ -17,6 +19,7 @@ import { strictWaitOf } from '../../cluster/durability.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Session } from '../../connection/session.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 
 export interface NodeAnswer {
@@ -25,7 +28,11 @@ export interface NodeAnswer {
   readonly away: string | null;
   readonly poll: Answered | null;
   readonly report: SetReport | null;
+  /** Read only for `pgkeeper hba`. */
+  readonly hbaReport?: HbaReport | null;
 }
+
+export type ChangingCommand = 'set' | 'hba';
 
 export interface Answers {
   readonly cluster: ClusterPoll;
@@ -36,11 +43,13 @@ const pollMs = 400;
 
 export class NodeAnswers {
   readonly #master: Session;
+  readonly #command: ChangingCommand;
   readonly #sessions = new Map<string, KeptSession>();
   /** Commits have waited in strict mode during this command. Stays true when the change ends that wait. */
   #sawStrictWait = false;
 
-  constructor(master: Session) {
+  constructor(master: Session, command: ChangingCommand) {
+    this.#command = command;
     this.#master = master;
   }
 
@@ -78,17 +87,18 @@ export class NodeAnswers {
         poll: null,
         report: null,
       };
-    const session = this.#sessions.get(name) ?? new KeptSession('pgkeeper set');
+    const session = this.#sessions.get(name) ?? new KeptSession(`pgkeeper ${this.#command}`);
     this.#sessions.set(name, session);
     try {
-      const text = await session.run(conninfo, serverPollDeadlineMs, (client) =>
-        readServerFile(client, reportFileName),
-      );
+      const read = (file: string): Promise<string | null> =>
+        session.run(conninfo, serverPollDeadlineMs, (client) => readServerFile(client, file));
       return {
         name,
         away: whyAway(cluster, name, this.#sawStrictWait),
         poll: node.poll,
-        report: parseReport(text, name),
+        report: parseReport(await read(reportFileName), name),
+        hbaReport:
+          this.#command === 'hba' ? parseReport<HbaReport>(await read(hbaReportFileName), name) : null,
       };
     } catch (error) {
       return {
@@ -99,6 +109,36 @@ export class NodeAnswers {
       };
     }
   }
+}
+
+/** Also explains a missing table or right. */
+export async function withAnswers<T>(
+  session: Session,
+  command: ChangingCommand,
+  work: (answers: NodeAnswers) => Promise<T>,
+): Promise<T> {
+  const answers = new NodeAnswers(session, command);
+  try {
+    return await work(answers);
+  } catch (error) {
+    if (error instanceof CommandFailure) throw error;
+    if (!['42P01', '42501'].includes(String((error as { code?: unknown }).code))) throw sqlFailure(error);
+    const table = command === 'set' ? 'pgkeeper.settings' : 'pgkeeper.hba';
+    throw new CommandFailure(exitCodes.failed, unavailableBy(error, table).message);
+  } finally {
+    answers.end();
+  }
+}
+
+/** Each message once, with the nodes that gave it. */
+export function byMessage(
+  nodes: readonly NodeAnswer[],
+  messagesOf: (node: NodeAnswer) => readonly string[],
+): readonly string[] {
+  const names = new Map<string, string[]>();
+  for (const node of nodes)
+    for (const message of messagesOf(node)) names.set(message, [...(names.get(message) ?? []), node.name]);
+  return [...names].map(([message, all]) => `on ${all.join(', ')}: ${message}`);
 }
 
 function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): string | null {

@@ -1,17 +1,16 @@
 /** `pgkeeper set`: changes settings on every node, or lists what it has set. */
 import { replicasOf } from '../../../core/model/replicas.js';
-import { beginSetting, type Changes, readStoredSettings } from '../../../postgres/cluster-settings.js';
-import { unavailableBy } from '../../../postgres/optional-objects.js';
+import { type Changes, readParameters, readStoredSettings } from '../../../postgres/cluster-settings.js';
 import { parseDuration } from '../../../text/duration.js';
-import { notOnStandby, onMaster } from '../../cluster/on-master.js';
+import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { type Session, withSession } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
 import { changesOf } from './arguments.js';
-import { makeChange } from './change.js';
-import { NodeAnswers } from './node-answers.js';
+import { bareNumberWarnings } from './bare-numbers.js';
+import { beginChange, makeChange } from './change.js';
+import { type NodeAnswers, withAnswers } from './node-answers.js';
 import { nodesIn, outcomeLines, outcomesOf, type SettingOutcome } from './outcome.js';
 
 export interface SetOptions extends ConnectionOptions {
@@ -32,9 +31,9 @@ export async function runSet(assignments: readonly string[], options: SetOptions
   const isList = Object.keys(changes).length === 0;
   const conninfo = conninfoOf(options);
   const { settings, warnings } = await (isList
-    ? withSession(conninfo, (session) => withAnswers(session, (answers) => list(session, answers)))
+    ? withSession(conninfo, (session) => withAnswers(session, 'set', (answers) => list(session, answers)))
     : onMaster(conninfo, (session) =>
-        withAnswers(session, (answers) => change(session, answers, changes, timeout.ms)),
+        withAnswers(session, 'set', (answers) => change(session, answers, changes, timeout.ms)),
       ));
   if (options.json === true)
     printJson({ settings, pending_restart: nodesIn(settings, 'pending-restart'), warnings });
@@ -44,22 +43,6 @@ export async function runSet(assignments: readonly string[], options: SetOptions
   if (isList) return exitCodes.done;
   if (nodesIn(settings, 'refused', 'overridden').length > 0) return exitCodes.failed;
   return nodesIn(settings, 'waiting').length > 0 ? exitCodes.timeout : exitCodes.done;
-}
-
-async function withAnswers(
-  session: Session,
-  work: (answers: NodeAnswers) => Promise<Result>,
-): Promise<Result> {
-  const answers = new NodeAnswers(session);
-  try {
-    return await work(answers);
-  } catch (error) {
-    if (error instanceof CommandFailure) throw error;
-    if (!['42P01', '42501'].includes(String((error as { code?: unknown }).code))) throw sqlFailure(error);
-    throw new CommandFailure(exitCodes.failed, unavailableBy(error, 'pgkeeper.settings').message);
-  } finally {
-    answers.end();
-  }
 }
 
 /** A reset is listed only until every node has applied it. */
@@ -77,12 +60,11 @@ async function change(
   timeoutMs: number,
 ): Promise<Result> {
   const { cluster } = await answers.read();
-  if ((await readStoredSettings(master.client)).replayedUntil !== null) throw notOnStandby(cluster, 'set');
-  if (!(await beginSetting(master.client)))
-    throw new CommandFailure(exitCodes.refused, 'another pgkeeper set is running', [
-      'Try again when it has ended.',
-    ]);
-  const warnings = [...(await makeChange({ master, answers, changes, timeoutMs }))];
+  await beginChange(master, cluster, 'set');
+  const warnings = [
+    ...bareNumberWarnings(changes, await readParameters(master.client)),
+    ...(await makeChange({ master, answers, changes, timeoutMs })),
+  ];
   const replicas = replicasOf(cluster.registry).map(({ name }) => name);
   if (replicas.length > 0)
     warnings.push(

@@ -1,5 +1,9 @@
 /** The lines of pg_hba.conf that `init` writes and that `join` takes over from the master. */
 import type pg from 'pg';
+import { canReadHba, type HbaRule, readFileRules, readStoredRules } from '../../../postgres/hba.js';
+import { textOfBytes } from '../../../process/raw-text.js';
+import { type Rule, ruleOfRow, ruleText, sharedRulesOf } from '../../../settings/hba/rules.js';
+import { type SharedRules, withoutSharedBlock, withSharedBlock } from '../../../settings/hba/shared-block.js';
 import { withBlock, withoutBlock } from './marked-block.js';
 import { workerRole } from './password.js';
 
@@ -22,21 +26,35 @@ export function newServerRules(networks: readonly string[]): string {
   );
 }
 
-export interface HbaRule {
-  readonly type: string;
-  readonly database: readonly string[];
-  readonly user_name: readonly string[];
-  readonly address: string | null;
-  readonly netmask: string | null;
-  readonly auth_method: string;
-  readonly options: readonly string[] | null;
+export interface MasterRules {
+  /** The master's rules outside its shared block. */
+  readonly own: readonly HbaRule[];
+  /** The rules of `pgkeeper hba`, or null. */
+  readonly shared: SharedRules | null;
 }
 
-export async function readRules(client: pg.Client): Promise<readonly HbaRule[]> {
-  const { rows } = await client.query<HbaRule>(
-    'select type, database, user_name, address, netmask, auth_method, options from pg_hba_file_rules where error is null',
-  );
-  return rows;
+export async function readRules(client: pg.Client): Promise<MasterRules> {
+  const { rules } = await readFileRules(client);
+  const stored = (await canReadHba(client)) ? await readStoredRules(client, 'current') : null;
+  if (stored === null) return { own: rules, shared: null };
+  const text = textOfBytes(stored.rules);
+  return { own: withoutShared(rules, text), shared: { text, setAt: stored.setAt } };
+}
+
+/**
+ * A shared rule must not become a line of the new node's own, because no later change could revoke it there.
+ * The workers' role cannot read a pg_hba.conf under /etc, so the block is found by its rules, not by its marks.
+ */
+export function withoutShared(rules: readonly HbaRule[], text: string): readonly HbaRule[] {
+  // The server may spell an address in another way.
+  const keyOf = ({ from, ...rule }: Rule): string =>
+    ruleText({
+      ...rule,
+      from: from === null || typeof from === 'string' ? from : `${from.value}/${from.mask}`,
+    });
+  const [keys, wanted] = [rules.map((row) => keyOf(ruleOfRow(row, ''))), sharedRulesOf(text).map(keyOf)];
+  const at = keys.findIndex((_, start) => wanted.every((key, index) => keys[start + index] === key));
+  return at < 0 ? rules : rules.toSpliced(at, wanted.length);
 }
 
 const quoted = (word: string): string =>
@@ -83,10 +101,10 @@ function rulesIn(text: string): readonly string[] {
 }
 
 /**
- * Gives a file the rules of the master. Those of the workers' role go into the marked block. If any of the
- * others is missing, all of them are put on top in the master's order, because the first match decides.
+ * The rules of the workers' role go into the marked block. If any of the master's other rules is missing,
+ * all of them are put on top in the master's order, because the first match decides.
  */
-export function withRulesOf(master: readonly HbaRule[], role: string, text: string): string {
+function withOwnRules(master: readonly HbaRule[], role: string, text: string): string {
   const isWorkers = ({ user_name }: HbaRule): boolean => user_name.length === 1 && user_name[0] === role;
   // Only the leading rules can be moved into the block without a change of order.
   const leading = master.findIndex((rule) => !isWorkers(rule));
@@ -98,4 +116,10 @@ export function withRulesOf(master: readonly HbaRule[], role: string, text: stri
     ? ''
     : `# The rules of the master, taken over when this node joined.\n${others.join('\n')}\n\n`;
   return withBlock(taken + rest, own, 'top');
+}
+
+/** Gives a file the rules of the master, with the shared ones in their block. */
+export function withRulesOf({ own, shared }: MasterRules, role: string, text: string): string {
+  if (shared === null) return withOwnRules(own, role, text);
+  return withSharedBlock(withOwnRules(own, role, withoutSharedBlock(text)), shared);
 }

@@ -6,7 +6,7 @@ import { passwordIn, resolveKeywords, typedConninfo } from '../../../postgres/co
 import { fileSettingNameSql } from '../../../postgres/file-settings.js';
 import { ConnectionFailure, connect, type Session, withSession } from '../../connection/session.js';
 import { refused } from '../clone/target.js';
-import { type HbaRule, readRules } from './hba-rules.js';
+import { type MasterRules, readRules } from './hba-rules.js';
 import { type SetupOptions, wrongUsage } from './options.js';
 import { askPassword, givenPassword, workerRole } from './password.js';
 
@@ -47,7 +47,7 @@ export interface JoinSource {
   readonly password: string | undefined;
   /** The lines of the master's configuration files, in the order of reading. */
   readonly settings: readonly FileSetting[];
-  readonly rules: readonly HbaRule[];
+  readonly rules: MasterRules;
   readonly standbyNames: string;
   readonly slots: readonly string[];
 }

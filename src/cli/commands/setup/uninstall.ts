@@ -13,6 +13,7 @@ import { dataPlaceOf } from '../../../process/data-directory.js';
 import { namesGate, preloadSetting } from '../../../process/gate-library.js';
 import { workerPid, workerRuns } from '../../../process/single-worker.js';
 import { keepAsPlainSettings } from '../../../settings/cluster/plain-settings.js';
+import { withoutSharedMarks } from '../../../settings/hba/shared-block.js';
 import { leavingWarnings, tryLogicalPoll, uninstallWarnings } from '../../cluster/frozen-slots.js';
 import type { Session } from '../../connection/session.js';
 import { confirm } from '../../terminal/confirmation.js';
@@ -49,7 +50,7 @@ export interface UninstallOptions {
   readonly json?: boolean;
 }
 
-const workerFiles = ['guard', 'probe', 'stderr', 'boot', 'nodes', 'handover', 'gate'].map(
+const workerFiles = ['guard', 'probe', 'stderr', 'boot', 'nodes', 'handover', 'gate', 'hba.json'].map(
   (one) => `pgkeeper.${one}`,
 );
 
@@ -187,7 +188,9 @@ async function removeTraces(given: DataDirectory): Promise<void> {
           .join('\n'),
       );
   removeFromAutoConf(directory.path, isOurs);
-  editFile(hbaFileOf(directory), (text) => withoutBlock(text, (line) => !line.startsWith('local ')));
+  editFile(hbaFileOf(directory), (text) =>
+    withoutBlock(withoutSharedMarks(text), (line) => !line.startsWith('local ')),
+  );
   for (const name of workerFiles) rmSync(join(directory.path, name), { force: true });
   await reloadServer(directory.path);
 }

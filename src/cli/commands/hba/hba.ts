@@ -1,0 +1,114 @@
+/** `pgkeeper hba`: shows the client rules that all nodes share, or replaces them. */
+import { replicasOf } from '../../../core/model/replicas.js';
+import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/hba.js';
+import { textOfBytes } from '../../../process/raw-text.js';
+import { sharedRulesOf } from '../../../settings/hba/rules.js';
+import { parseDuration } from '../../../text/duration.js';
+import { onMaster } from '../../cluster/on-master.js';
+import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
+import { type Session, withSession } from '../../connection/session.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../terminal/output.js';
+import { beginChange } from '../set/change.js';
+import { type NodeAnswers, withAnswers } from '../set/node-answers.js';
+import { checkOnNodes } from './check-on-nodes.js';
+import { dryOutcomeOn, type HbaOutcome, outcomeLines, outcomeOn } from './outcome.js';
+import { readRuleFile } from './rule-file.js';
+
+export interface HbaOptions extends ConnectionOptions {
+  readonly file?: string;
+  readonly dryRun?: boolean;
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+interface Result {
+  /** Null if rules were never stored, and in a dry run. */
+  readonly stored: StoredRules | null;
+  readonly nodes: readonly HbaOutcome[];
+  readonly warnings: readonly string[];
+}
+
+export async function runHba(options: HbaOptions): Promise<ExitCode> {
+  const timeout = parseDuration(options.timeout);
+  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const isDry = options.dryRun === true;
+  if (options.file === undefined && isDry)
+    throw new CommandFailure(exitCodes.usage, '--dry-run checks new rules; name them with --file');
+  const given = options.file === undefined ? null : await readRuleFile(options.file);
+  const conninfo = conninfoOf(options);
+  const { stored, nodes, warnings } = await (given === null
+    ? withSession(conninfo, (session) => withAnswers(session, 'hba', (answers) => show(session, answers)))
+    : onMaster(conninfo, (session) =>
+        withAnswers(session, 'hba', (answers) => change(session, answers, given, isDry, timeout.ms)),
+      ));
+  const rules = given ?? stored?.rules ?? Buffer.alloc(0);
+  if (options.json === true)
+    printJson({
+      rules: textOfBytes(rules),
+      set_at: stored?.setAt ?? null,
+      set_by: stored?.setBy ?? null,
+      dry_run: isDry,
+      nodes,
+      warnings,
+    });
+  else if (given === null) printRules(rules, nodes);
+  else print(outcomeLines(nodes).join('\n'));
+  for (const warning of warnings) say(`warning: ${warning}`);
+  if (isDry) say('This was a dry run. Nothing was changed.');
+  if (given === null) return exitCodes.done;
+  if (nodes.some(({ state }) => state === 'refused' || state === 'overridden')) return exitCodes.failed;
+  return nodes.some(({ state }) => state === 'waiting') ? exitCodes.timeout : exitCodes.done;
+}
+
+/** Only the rules go to stdout, byte for byte, so that they can be edited and given back. */
+function printRules(rules: Buffer, nodes: readonly HbaOutcome[]): void {
+  if (rules.length === 0) say('the nodes share no client rules; to give them some: pgkeeper hba --file FILE');
+  else if (process.stdout.isTTY) print(textOfBytes(rules).replaceAll('\r\n', '\n').trimEnd());
+  else process.stdout.write(rules);
+  if (nodes.some(({ state }) => state !== 'applied') || rules.length > 0) say(outcomeLines(nodes).join('\n'));
+}
+
+async function show({ client }: Session, answers: NodeAnswers): Promise<Result> {
+  const { nodes } = await answers.read();
+  const stored = await readStoredRules(client, 'current');
+  return {
+    stored,
+    nodes: stored === null ? [] : nodes.map((node) => outcomeOn(node, stored.setAt)),
+    warnings: [],
+  };
+}
+
+async function change(
+  master: Session,
+  answers: NodeAnswers,
+  rules: Buffer,
+  isDry: boolean,
+  timeoutMs: number,
+): Promise<Result> {
+  const { cluster } = await answers.read();
+  await beginChange(master, cluster, 'hba');
+  const checked = await checkOnNodes(master, answers, rules, timeoutMs);
+  const warnings = [...checked.warnings, ...secretWarnings(rules)];
+  const replicas = replicasOf(cluster.registry).map(({ name }) => name);
+  if (replicas.length > 0)
+    warnings.push(
+      `the replicas (${replicas.join(', ')}) check and apply the rules when they replay them, a delayed one after its delay; they need workers of release 0.4.0, which log the result`,
+    );
+  if (isDry) return { stored: null, nodes: checked.nodes.map(dryOutcomeOn), warnings };
+  const setAt = await storeRules(master.client, 'current', rules);
+  // A node that has passed the check may still show the refusal of earlier rules, so that is waited out.
+  const { nodes } = await answers.until(timeoutMs, (found) =>
+    found.nodes.every((node) => !/^(waiting|refused)$/.test(outcomeOn(node, setAt).state)),
+  );
+  const stored = await readStoredRules(master.client, 'current');
+  return { stored, nodes: nodes.map((node) => outcomeOn(node, setAt)), warnings };
+}
+
+function secretWarnings(rules: Buffer): readonly string[] {
+  return sharedRulesOf(textOfBytes(rules))
+    .filter(({ options }) => options.some((option) => /^(ldapbindpasswd|radiussecrets)=/.test(option)))
+    .map(
+      ({ place }) => `${place} has a password, which members of pg_read_all_data can read in pgkeeper.hba`,
+    );
+}

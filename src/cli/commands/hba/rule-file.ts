@@ -1,0 +1,28 @@
+/** Reads the file that `pgkeeper hba --file` names, and refuses what no server needs to be asked about. */
+import { createReadStream } from 'node:fs';
+import { textOfBytes } from '../../../process/raw-text.js';
+import { mostRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
+import { messageOf } from '../../../text/error-text.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { refusal } from '../set/arguments.js';
+
+/** `-` is the standard input. */
+export async function readRuleFile(path: string): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  try {
+    for await (const chunk of path === '-' ? process.stdin : createReadStream(path)) {
+      chunks.push(chunk as Buffer);
+      size += (chunk as Buffer).length;
+      if (size > mostRuleBytes) break;
+    }
+  } catch (error) {
+    throw new CommandFailure(exitCodes.usage, `cannot read --file ${path}: ${messageOf(error)}`, [
+      'Name a file with lines as in pg_hba.conf, or - for the standard input.',
+    ]);
+  }
+  const rules = Buffer.concat(chunks);
+  const problems = size > mostRuleBytes ? [tooLarge] : textProblems(textOfBytes(rules));
+  if (problems.length > 0) throw refusal(exitCodes.usage, problems);
+  return rules;
+}

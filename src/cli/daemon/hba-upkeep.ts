@@ -1,0 +1,166 @@
+/**
+ * The worker's part of `pgkeeper hba`. It checks the rules of the table on this host, writes them into
+ * pg_hba.conf, reloads the server, and reports. It touches the disk only when the table has changed or the
+ * server has reloaded. SettingsUpkeep runs it.
+ */
+import { join } from 'node:path';
+import type pg from 'pg';
+import type { Logger } from '../../logging.js';
+import { reloadServer } from '../../postgres/cluster-settings.js';
+import {
+  canReadHba,
+  readHbaServer,
+  readHbaVersion,
+  readStoredRules,
+  type StoredRules,
+} from '../../postgres/hba.js';
+import type { DataDirectory } from '../../process/data-directory.js';
+import { textOfBytes } from '../../process/raw-text.js';
+import { parseReport } from '../../settings/cluster/report.js';
+import { textIfThere, writeLike } from '../../settings/cluster/set-file.js';
+import { postgresOf } from '../../settings/cluster/trial.js';
+import { overridingPlace, readHbaFile, replaceHbaFile } from '../../settings/hba/hba-file.js';
+import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
+import { blockTextOf, withSharedBlock } from '../../settings/hba/shared-block.js';
+import { type HbaNode, refusedVerdict, tryRules } from '../../settings/hba/trial.js';
+import type { Settings } from '../../settings/settings.js';
+import { messageOf } from '../../text/error-text.js';
+
+/** How soon rules that failed are tried again, and how soon a missing table is looked for again. */
+const retryMs = 10_000;
+
+export interface HbaUpkeepOptions {
+  readonly settings: () => Settings;
+  readonly directory: () => DataDirectory;
+  readonly logger: Logger;
+  /** Called when the table has changed. */
+  readonly onChange: () => void;
+  readonly onReload: () => void;
+}
+
+type Progress = Pick<HbaReport, 'applied' | 'overriddenBy' | 'problems'>;
+const unapplied = (problems: readonly string[]): Progress => ({
+  applied: null,
+  overriddenBy: null,
+  problems,
+});
+
+export class HbaUpkeep {
+  readonly #options: HbaUpkeepOptions;
+  #hasTable = false;
+  #lookForTableAt = 0;
+  #rows: string | null = null;
+  /** What the last run acted on. */
+  #handled = '';
+  #retryAt = Number.POSITIVE_INFINITY;
+  #trial: HbaReport['trial'] = null;
+  #problemsSaid = '';
+
+  constructor(options: HbaUpkeepOptions) {
+    this.#options = options;
+  }
+
+  /** Never rejects. */
+  async run(client: pg.Client): Promise<void> {
+    try {
+      if (performance.now() < this.#lookForTableAt) return;
+      this.#hasTable ||= await canReadHba(client);
+      if (this.#hasTable) await this.#runIfDue(client);
+      else this.#lookForTableAt = performance.now() + retryMs;
+    } catch (error) {
+      this.#hasTable = false;
+      this.#options.logger.debug(`could not follow pgkeeper.hba: ${messageOf(error)}`);
+    }
+  }
+
+  async #runIfDue(client: pg.Client): Promise<void> {
+    const { rows, loadedAt, replayedUntil } = await readHbaVersion(client);
+    if (rows === null) return;
+    if (rows !== this.#rows) this.#options.onChange();
+    this.#rows = rows;
+    if (this.#handled === rows + loadedAt && performance.now() < this.#retryAt) return;
+    this.#handled = rows + loadedAt;
+    this.#retryAt = performance.now() + retryMs;
+    const [current, trial] = [
+      await readStoredRules(client, 'current'),
+      await readStoredRules(client, 'trial'),
+    ];
+    const progress =
+      current === null
+        ? unapplied([])
+        : await this.#apply(client, current, replayedUntil).catch((error: unknown) =>
+            unapplied([messageOf(error)]),
+          );
+    this.#sayProblems(progress.problems);
+    if (trial !== null && trial.setAt !== this.#trial?.setAt) {
+      const verdict = await this.#node(client)
+        .then((node) => tryRules(textOfBytes(trial.rules), node))
+        .catch((error: unknown) =>
+          refusedVerdict([`the worker could not check the rules: ${messageOf(error)}`]),
+        );
+      this.#trial = { setAt: trial.setAt, ...verdict };
+    }
+    await this.#report(progress);
+    if (current === null || progress.applied === current.setAt) this.#retryAt = Number.POSITIVE_INFINITY;
+  }
+
+  async #node(client: pg.Client): Promise<HbaNode> {
+    const [settings, directory] = [this.#options.settings(), this.#options.directory()];
+    const server = await readHbaServer(client);
+    return {
+      name: settings.nodeName,
+      client,
+      server,
+      file: await readHbaFile(client, server.hbaFile),
+      postgres: await postgresOf({ settings, directory }),
+      dataDirectory: directory.path,
+    };
+  }
+
+  async #apply(
+    client: pg.Client,
+    { rules, setAt }: StoredRules,
+    replayedUntil: string | null,
+  ): Promise<Progress> {
+    const node = await this.#node(client);
+    const { file } = node;
+    const { block } = file;
+    const text = textOfBytes(rules);
+    // After a restore the file can be newer than the table. Older rules could admit a client that was revoked.
+    if (block !== null && block.setAt > setAt && replayedUntil !== null && replayedUntil < block.setAt)
+      return unapplied([]);
+    const isWritten =
+      block === null ? text === '' : block.setAt === setAt && block.text === blockTextOf(text);
+    const report = parseReport<HbaReport>(await textIfThere(this.#reportFile()), node.name);
+    if (isWritten && report?.applied === setAt)
+      return { applied: setAt, overriddenBy: overridingPlace(file), problems: [] };
+    // A node that was away has not checked these rules yet.
+    const { problems, lockouts } = await tryRules(text, node);
+    if (problems.length + lockouts.length > 0) return unapplied([...problems, ...lockouts]);
+    // The report comes first. After a crash between the write and the reload, the rules are then still due.
+    await this.#report(unapplied([]));
+    const next = withSharedBlock(file.text, { text, setAt });
+    if (next !== file.text) await replaceHbaFile(client, file, next);
+    await reloadServer(client);
+    this.#options.logger.info(`applied the rules of pgkeeper hba from ${setAt} to ${file.path}`);
+    this.#options.onReload();
+    return { applied: setAt, overriddenBy: null, problems: [] };
+  }
+
+  #reportFile(): string {
+    return join(this.#options.directory().path, hbaReportFileName);
+  }
+
+  async #report(progress: Progress): Promise<void> {
+    const report: HbaReport = { node: this.#options.settings().nodeName, trial: this.#trial, ...progress };
+    const [file, text] = [this.#reportFile(), JSON.stringify(report)];
+    if ((await textIfThere(file)) !== text) await writeLike(join(file, '..', 'PG_VERSION'), file, text);
+  }
+
+  #sayProblems(problems: readonly string[]): void {
+    const text = problems.join('; ');
+    if (text !== '' && text !== this.#problemsSaid)
+      this.#options.logger.warn(`the rules of pgkeeper hba are not applied on this node: ${text}`);
+    this.#problemsSaid = text;
+  }
+}

@@ -1,0 +1,58 @@
+/** Checks shared rules on one node: against its server's program, its pg_hba.conf and the logins it needs. */
+import type pg from 'pg';
+import { type HbaServer, readMemberships } from '../../postgres/hba.js';
+import { fileProblems, type HbaFile, rulesNow, rulesWith } from './hba-file.js';
+import { clusterLogins, interfacesOfHost, otherLogins } from './known-logins.js';
+import { type KnownLogin, lockoutOf } from './lockouts.js';
+import { unrevokedRules } from './lost-clients.js';
+import type { HbaVerdict } from './report.js';
+import { ruleText } from './rules.js';
+import { blockTextOf } from './shared-block.js';
+import { textProblems } from './text-problems.js';
+import { tryLoad } from './trial-load.js';
+
+export interface HbaNode {
+  readonly name: string;
+  readonly client: pg.Client;
+  readonly server: HbaServer;
+  readonly file: HbaFile;
+  /** The server's program. */
+  readonly postgres: string;
+  readonly dataDirectory: string;
+}
+
+const mostMessages = 10;
+
+function shortened(messages: readonly string[]): readonly string[] {
+  const all = [...new Set(messages)];
+  const rest = all.length - mostMessages;
+  return rest > 0 ? [...all.slice(0, mostMessages), `and ${rest} more`] : all;
+}
+
+export function refusedVerdict(problems: readonly string[]): HbaVerdict {
+  return { problems: shortened(problems), lockouts: [], warnings: [] };
+}
+
+export async function tryRules(text: string, node: HbaNode): Promise<HbaVerdict> {
+  const { server, file } = node;
+  const general = [...textProblems(text), ...(await fileProblems(file))];
+  const problems =
+    general.length > 0 ? general : await tryLoad(text, node.postgres, node.dataDirectory, server);
+  if (problems.length > 0) return refusedVerdict(problems);
+  const [before, after] = [rulesNow(file), rulesWith(file, blockTextOf(text))];
+  if (after.length === 0)
+    return refusedVerdict(['pg_hba.conf would have no rule left; keep the rules that are needed']);
+  const memberships = await readMemberships(node.client);
+  const around = { major: server.major, memberships, interfaces: interfacesOfHost() };
+  const broken = (logins: readonly KnownLogin[]): readonly string[] =>
+    logins.flatMap((login) => lockoutOf(login, before, after, around) ?? []);
+  const unrevoked = unrevokedRules(before, after, around).map(
+    ({ removed, own }) =>
+      `${own.place} still admits clients of the removed rule "${ruleText(removed)}"; to keep them out, share that rule with the method reject`,
+  );
+  return {
+    problems: [],
+    lockouts: shortened(broken(await clusterLogins(server, node.name))),
+    warnings: shortened([...unrevoked, ...broken(otherLogins(server))]),
+  };
+}
