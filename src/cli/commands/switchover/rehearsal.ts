@@ -25,6 +25,7 @@ import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-co
 import { print, printJson, say } from '../../terminal/output.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { pollPools } from '../check/pools.js';
+import { clientWarnings } from './client-rules.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -65,7 +66,10 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
     would_be_done: judged.would_be_done && pools.every(({ ok }) => ok),
     checks: [...judged.checks, ...pools.map((poll) => ({ ...poll, node: null }))],
   };
-  const warnings = slotRisks(await pollLogical(cluster), result.target).map(({ text }) => text);
+  const warnings = [
+    ...slotRisks(await pollLogical(cluster), result.target).map(({ text }) => text),
+    ...(await clientWarnings(cluster, result.target)),
+  ];
   if (options.json === true) printJson({ ...result, ...(warnings.length === 0 ? {} : { warnings }) });
   else {
     for (const { node, ok, text } of result.checks)
