@@ -195,4 +195,12 @@ describe('pgkeeper hba', { concurrency: false }, () => {
     assert.deepEqual(await admitted('app'), [true, true, true]);
     assert.equal(textOf('n1'), original);
   });
+
+  step('a switchover warns, and goes on', async () => {
+    await three.untilStreamingBySlot();
+    await edit('n1', (text) => rejectApp + text);
+    const { code, out, err } = await run('switchover', 'n1', '--json');
+    assert.equal(code, 0, err);
+    assert.match((JSON.parse(out) as { warnings: string[] }).warnings.join(), /of n1 would refuse clients/);
+  });
 });
