@@ -93,7 +93,7 @@ cluster.step('a power cut of the master is a silent master, also after a restart
   master.cutPower();
   await cluster.untilWrites(master);
   await master.powerOn();
-  assert.equal(await cluster.lastReason(), 'silent master');
+  assert.equal(await cluster.lastReason(), 'silent-master');
 });
 
 cluster.step('systemctl stop hands over, and the server stays stopped', async () => {

@@ -14,6 +14,7 @@ import { type DataDirectory, localConninfo, readDataDirectory } from '../../proc
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
 import { serverProcesses } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
+import { isMarkedStopped } from '../../process/stop-mark.js';
 import { messageOf } from '../../text/error-text.js';
 import { placesInEnvironment, placesOnHost } from '../connection/local-places.js';
 import {
@@ -95,6 +96,9 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
   const log = await latestLogOf(directory);
   const facts = [
     `The server${name === null ? '' : ` of ${name}`} in ${path} is down: ${lastStateOf(directory)}.`,
+    ...(isMarkedStopped(path)
+      ? ['pgkeeper stop has stopped the cluster. To start it, run pgkeeper start.']
+      : []),
     ...(log === null ? [] : [`Its log is ${log}.`]),
     hasWorker ? 'Its worker is running. See journalctl -u pgkeeper.' : 'Its worker is not running.',
   ];

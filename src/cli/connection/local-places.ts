@@ -1,10 +1,8 @@
 /** Where the data directories of this host's servers may be. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { markedFiles } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
+import { manualDataDirectory, markedFiles, markedFiles } from '../../process/systemd/installed-units.js';
 
-const workerEnvironment = '/etc/pgkeeper.env';
 const debianClusters = '/etc/postgresql';
 
 export function placesInEnvironment(): readonly string[] {
@@ -14,7 +12,7 @@ export function placesInEnvironment(): readonly string[] {
 
 /** Data directories and Debian's configuration folders. Two of them may lead to the same server. */
 export function placesOnHost(): readonly string[] {
-  const byHand = /^PGKEEPER_DATA_DIRECTORY=["']?([^"'\n]+)/m.exec(textOf(workerEnvironment))?.[1];
+  const byHand = manualDataDirectory();
   const debian = pathsIn(debianClusters).flatMap((version) => pathsIn(version));
   return [...markedFiles().keys(), ...(byHand === undefined ? [] : [byHand]), ...debian];
 }

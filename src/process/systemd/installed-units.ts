@@ -44,6 +44,11 @@ export function markedFiles(folder = unitFolder): ReadonlyMap<string, readonly s
   return found;
 }
 
+/** The data directory of a manual installation. */
+export function manualDataDirectory(): string | undefined {
+  return /^PGKEEPER_DATA_DIRECTORY=["']?([^"'\n]+?)\/?["']?$/m.exec(textOf('/etc/pgkeeper.env'))?.[1];
+}
+
 export interface InstalledUnit {
   /** The server's unit. */
   readonly name: string;

@@ -41,7 +41,11 @@ test('--help lists every public command in a group, one line each, and fits 80 c
   ]);
   assert.doesNotMatch(out, /^ {3}/m, 'no summary is wrapped');
   for (const command of newProgram().commands)
-    assert.equal(out.includes(`\n  ${command.name()} `), command.name() !== 'guard', command.name());
+    assert.equal(
+      out.includes(`\n  ${command.name()} `),
+      !['guard', 'before-stop'].includes(command.name()),
+      command.name(),
+    );
 });
 
 test('the help of every command fits 80 columns', () => {

@@ -129,6 +129,8 @@ function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl
     hasOtherWal: async () => false,
     prepareRejoin: async () => undefined,
     archivePendingWal: async () => undefined,
+    withoutStarts: (work: () => unknown) => work(),
+    isStoppedByRoot: async () => false,
     followed: () => '',
     followedSlot: () => '',
     unfinished: () => null,

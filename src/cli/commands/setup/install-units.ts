@@ -9,6 +9,7 @@ import {
   debianUnit,
   installedUnit,
   isLeftStoppedByApt,
+  manualDataDirectory,
   markedFiles,
 } from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
@@ -22,7 +23,6 @@ import {
   hasSystemd,
   installedServices,
   installServices,
-  manualDataDirectory,
   ownershipOf,
   runningUnit,
   type Services,

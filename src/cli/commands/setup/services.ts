@@ -14,6 +14,7 @@ import { runningPostmaster } from '../../../process/log-file.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import {
   debianUnit,
+  manualDataDirectory,
   markedFiles,
   unitFolder,
   unitInCgroup,
@@ -159,11 +160,6 @@ export interface InstalledServices {
   readonly files: readonly string[];
   /** A unit that `init` or `join` wrote for the server. It stays, so that the server starts at boot. */
   readonly server: string | null;
-}
-
-/** The data directory of a manual installation. */
-export function manualDataDirectory(): string | undefined {
-  return /^PGKEEPER_DATA_DIRECTORY="?([^"\n]*?)\/?"?$/m.exec(textOf('/etc/pgkeeper.env'))?.[1];
 }
 
 const isHandoverUnit = (name: string): boolean => name.endsWith('-handover.service');
