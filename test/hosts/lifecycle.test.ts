@@ -71,7 +71,10 @@ cluster.step('systemctl reload works after pgkeeper restart', async () => {
 cluster.step('pgkeeper hba admits and revokes a client on every node', async () => {
   const { master, standbys } = await cluster.untilWhole();
   await cluster.query(master, 'create role app login');
-  await standbys[0].run(`echo 'host all app ${network}.254/32 trust' | pgkeeper hba --file -`);
+  await standbys[0].run(
+    `echo 'host all app ${network}.254/32 trust' > /root/rules; pgkeeper hba --file /root/rules`,
+  );
+  assert.equal((await master.attempt('true | pgkeeper hba --file -')).status, 2);
   await cluster.onAll((host) => cluster.query(host, 'select', 'app'));
   await master.run('pgkeeper hba --file /dev/null');
   await cluster.onAll((host) => assert.rejects(cluster.query(host, 'select', 'app')));

@@ -1,7 +1,7 @@
 /** Where the data directories of this host's servers may be. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { manualDataDirectory, markedFiles, markedFiles } from '../../process/systemd/installed-units.js';
+import { manualDataDirectory, markedFiles } from '../../process/systemd/installed-units.js';
 
 const debianClusters = '/etc/postgresql';
 

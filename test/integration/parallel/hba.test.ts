@@ -189,7 +189,7 @@ describe('pgkeeper hba', { concurrency: false }, () => {
     const master = await three.crash(three.node('n1'));
     await three.untilAllVote(master.name);
     assert.deepEqual(await admitted('app'), [false, false, false]);
-    const removal = await run('hba', '--file', '-', '--json');
+    const removal = await run('hba', '--file', '/dev/null', '--json');
     assert.deepEqual(statesOf(removal), ['applied', 'applied', 'applied']);
     assert.match(removal.err, /still admits clients of the removed rule "host all loader all trust"/);
     assert.deepEqual(await admitted('app'), [true, true, true]);

@@ -4,6 +4,7 @@ import { textOfBytes } from '../../../process/raw-text.js';
 import { mostRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
 import { messageOf } from '../../../text/error-text.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { openGivenFile } from '../../terminal/given-files.js';
 import { refusal } from '../set/arguments.js';
 
 /** `-` is the standard input. */
@@ -11,7 +12,9 @@ export async function readRuleFile(path: string): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   try {
-    for await (const chunk of path === '-' ? process.stdin : createReadStream(path)) {
+    for await (const chunk of path === '-'
+      ? process.stdin
+      : createReadStream('', { fd: openGivenFile(path) })) {
       chunks.push(chunk as Buffer);
       size += (chunk as Buffer).length;
       if (size > mostRuleBytes) break;
@@ -21,6 +24,11 @@ export async function readRuleFile(path: string): Promise<Buffer> {
       'Name a file with lines as in pg_hba.conf, or - for the standard input.',
     ]);
   }
+  // A failed command before the pipe must not lock every client out.
+  if (path === '-' && size === 0)
+    throw new CommandFailure(exitCodes.usage, 'the standard input is empty; nothing was changed', [
+      'To remove all shared rules, run: pgkeeper hba --file /dev/null',
+    ]);
   const rules = Buffer.concat(chunks);
   const problems = size > mostRuleBytes ? [tooLarge] : textProblems(textOfBytes(rules));
   if (problems.length > 0) throw refusal(exitCodes.usage, problems);

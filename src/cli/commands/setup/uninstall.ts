@@ -50,9 +50,18 @@ export interface UninstallOptions {
   readonly json?: boolean;
 }
 
-const workerFiles = ['guard', 'probe', 'stderr', 'boot', 'nodes', 'handover', 'gate', 'hba.json'].map(
-  (one) => `pgkeeper.${one}`,
-);
+const workerFiles = [
+  'guard',
+  'probe',
+  'stderr',
+  'boot',
+  'nodes',
+  'handover',
+  'gate',
+  'hba.json',
+  'stopped',
+  'starting',
+].map((one) => `pgkeeper.${one}`);
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
