@@ -46,10 +46,10 @@ const control = createServerControl({
 
 let starts = 0;
 let refusal = '';
-const socket = createServer(async (caller) => {
+let startJob: Promise<unknown> = Promise.resolve();
+const socket = createServer((caller) => {
   starts += 1;
-  if (refusal === '') await servers.master.start();
-  caller.end(refusal);
+  startJob = (refusal === '' ? servers.master.start() : Promise.resolve()).finally(() => caller.end(refusal));
 });
 const listen = () => once(socket.listen(installed.startSocket), 'listening');
 const isRunning = () => serverProcesses(dataDirectory()).length > 0;
@@ -63,6 +63,7 @@ after(async () => {
 
 test('a restart goes through the socket', async () => {
   await control.restart(boundMs);
+  await startJob;
   assert.deepEqual([starts, await servers.master.query('select 1 as up')], [1, [{ up: 1 }]]);
 });
 
