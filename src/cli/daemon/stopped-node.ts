@@ -2,6 +2,7 @@
  * The worker between `pgkeeper stop` and `pgkeeper start`. It takes no part in the cluster, so the other nodes
  * see the same as when a worker is stopped during a pause. It waits for a reason to start its server.
  */
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../../core/model/types.js';
@@ -13,7 +14,9 @@ import { runningPostmaster } from '../../process/log-file.js';
 import type { ServerControl } from '../../process/server-control.js';
 import { forgetStart, isMarkedStopped, markStarting, readStarting } from '../../process/stop-mark.js';
 import { textOf } from '../../process/text-of.js';
+import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { type Host, stopSignals } from './worker-host.js';
 
 const localPollMs = 200;
 const othersPollMs = 1000;
@@ -22,21 +25,51 @@ const stopBoundMs = 3_600_000;
 /** The worker must be back soon after its server, however long that replays WAL. */
 const startBoundMs = 5000;
 
-export interface StoppedNode {
+interface StoppedNode {
   readonly nodeName: string;
   readonly dataDirectory: string;
   readonly control: ServerControl;
   readonly logger: Pick<Logger, 'info' | 'warn'>;
 }
 
-export async function stopForCluster({ control, logger }: StoppedNode): Promise<void> {
+/** Resolves with true when the cluster starts again, and with false when a signal ends the worker. */
+export async function whileStopped(host: Host, settings: Settings, stopsServer: boolean): Promise<boolean> {
+  const { service, control, logger } = host;
+  const { nodeName } = settings;
+  const node: StoppedNode = { nodeName, dataDirectory: settings.dataDirectory ?? '', control, logger };
+  process.title = `pg_keeper: ${nodeName} (stopped)`;
+  service.status(`${nodeName} (stopped by pgkeeper stop)`);
+  service.ready();
+  if (service.watchdogMs !== null) service.setWatchdog(service.watchdogMs);
+  const endWatch = service.watch(() => true);
+  const listening = new AbortController();
+  const signalled = stopSignals.map((name) =>
+    once(process, name, { signal: listening.signal }).then(
+      () => false,
+      () => false,
+    ),
+  );
+  const started = async (): Promise<boolean> => {
+    if (stopsServer) await stopForCluster(node);
+    await untilClusterStarts(node);
+    return true;
+  };
+  try {
+    return await Promise.race([started(), ...signalled]);
+  } finally {
+    listening.abort();
+    endWatch();
+  }
+}
+
+async function stopForCluster({ control, logger }: StoppedNode): Promise<void> {
   logger.info('stopping the local PostgreSQL server, as requested by pgkeeper stop');
   await control.prepareRejoin().catch(() => undefined);
   await control.stop('fast', stopBoundMs).catch((error: unknown) => logger.warn(maskedMessageOf(error)));
 }
 
 /** Resolves when the node is to take part again. Its server has been started by then, if it can start. */
-export async function untilClusterStarts(node: StoppedNode): Promise<void> {
+async function untilClusterStarts(node: StoppedNode): Promise<void> {
   const { dataDirectory, control, logger, nodeName } = node;
   const others = (): Promise<readonly Sight[]> =>
     Promise.all(control.nodes().flatMap((one) => (one.name === nodeName ? [] : sightOf(one))));

@@ -2,14 +2,12 @@
  * `pgkeeper worker`: wires the settings, the core and the adapters together, and handles signals. It contains
  * none of the worker's decisions.
  */
-import { once } from 'node:events';
 import { setFlagsFromString } from 'node:v8';
 import { slotNameOf } from '../../core/formats/slot-names.js';
 import type { Note } from '../../core/model/reasons.js';
 import { type CoreSettings, pollDeadlineMs, startupPolls } from '../../core/model/types.js';
 import { DecisionTally } from '../../http/metrics/decision-tally.js';
-import { goOnWithoutReader, lineStyleOf } from '../../log-lines.js';
-import { createLogger, decisionLog, type Logger } from '../../logging.js';
+import { decisionLog, type Logger } from '../../logging.js';
 import type { Emit, Ports } from '../../ports.js';
 import { DiskNotices } from '../../postgres/disk-notices.js';
 import { DurabilityNotice } from '../../postgres/durability-notice.js';
@@ -22,15 +20,12 @@ import { systemClock } from '../../process/clock.js';
 import { Disk } from '../../process/disk/disk.js';
 import { DiskProbe } from '../../process/disk/disk-probe.js';
 import { markBoundMs } from '../../process/disk/frozen-fence.js';
-import { logWriter } from '../../process/disk/log-relay.js';
 import { GuardLink } from '../../process/guard/guard-link.js';
 import { CommandHooks, type HookContext, runHook } from '../../process/hook.js';
 import { LocalServer } from '../../process/own-server.js';
-import { createServerControl, type ServerControl } from '../../process/server-control.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
 import { isMarkedStopped, markStopped } from '../../process/stop-mark.js';
-import { ServerUnit } from '../../process/systemd/server-unit.js';
-import { ServiceManager } from '../../process/systemd/service-manager.js';
+import type { ServiceManager } from '../../process/systemd/service-manager.js';
 import { WalTail } from '../../process/wal-tail.js';
 import { type Heard, type LoadedSettings, type LoadRequest, loadSettings } from '../../settings/load.js';
 import { coreSettingsOf, type Settings } from '../../settings/settings.js';
@@ -46,11 +41,12 @@ import { HttpService } from './http-service.js';
 import { RestartService } from './restart-service.js';
 import { RoleHook } from './role-hook.js';
 import { shownSettings } from './shown-settings.js';
-import { finishClusterStart, type StoppedNode, stopForCluster, untilClusterStarts } from './stopped-node.js';
+import { finishClusterStart, whileStopped } from './stopped-node.js';
 import { handOver } from './switchover-at-stop.js';
 import { beforeUnitStop } from './unit-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
 import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
+import { type Host, hostOf, stopSignals } from './worker-host.js';
 
 /** Closing the sessions takes a moment, but a hung server must not keep the worker from exiting. */
 const stopBoundMs = 3000;
@@ -97,86 +93,6 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
     settings = daemon.settings;
     daemon = null;
     stopsServer = true;
-  }
-}
-
-/** What outlasts a stop of the cluster. */
-interface Host {
-  readonly logger: Logger;
-  readonly service: ServiceManager;
-  readonly unit: ServerUnit;
-  readonly control: ServerControl;
-}
-
-function hostOf(settings: () => Settings, onNote: (note: Note) => void): Host {
-  const { logLevel, nodeName } = settings();
-  const dataDirectory = (): string => settings().dataDirectory ?? '';
-  const logger = createLogger(
-    logLevel,
-    nodeName,
-    () => lineStyleOf(settings().logFormat),
-    logWriter(dataDirectory()),
-  );
-  const unit = new ServerUnit({
-    dataDirectory,
-    obeysStop: true,
-    hasStopCommand: () => settings().stopCommand !== '',
-  });
-  const control = createServerControl({
-    dataDirectory,
-    unit,
-    binDirectory: () => settings().binDirectory,
-    startCommand: () => settings().startCommand,
-    stopCommand: () => settings().stopCommand,
-    cloneCommand: () => ({ text: settings().cloneCommand, nodeName }),
-    lostWalLimitBytes: () => settings().lostWalLimitBytes,
-    onNote,
-  });
-  goOnWithoutReader();
-  const crash = (error: unknown): void => {
-    const stack = error instanceof Error ? error.stack : String(error);
-    logger.fatal({ error: stack }, 'worker crashes: an invariant is broken');
-    process.exit(exitCodes.failed);
-  };
-  process.on('uncaughtException', crash);
-  process.on('unhandledRejection', crash);
-  return {
-    logger,
-    unit,
-    control,
-    service: new ServiceManager(process.env, (message) => logger.warn(message)),
-  };
-}
-
-const stopSignals = ['SIGTERM', 'SIGINT'] as const;
-
-/** Resolves with true when the cluster starts again, and with false when a signal ends the worker. */
-async function whileStopped(host: Host, settings: Settings, stopsServer: boolean): Promise<boolean> {
-  const { service, control, logger } = host;
-  const { nodeName } = settings;
-  const node: StoppedNode = { nodeName, dataDirectory: settings.dataDirectory ?? '', control, logger };
-  process.title = `pg_keeper: ${nodeName} (stopped)`;
-  service.status(`${nodeName} (stopped by pgkeeper stop)`);
-  service.ready();
-  if (service.watchdogMs !== null) service.setWatchdog(service.watchdogMs);
-  const endWatch = service.watch(() => true);
-  const listening = new AbortController();
-  const signalled = stopSignals.map((name) =>
-    once(process, name, { signal: listening.signal }).then(
-      () => false,
-      () => false,
-    ),
-  );
-  const started = async (): Promise<boolean> => {
-    if (stopsServer) await stopForCluster(node);
-    await untilClusterStarts(node);
-    return true;
-  };
-  try {
-    return await Promise.race([started(), ...signalled]);
-  } finally {
-    listening.abort();
-    endWatch();
   }
 }
 
