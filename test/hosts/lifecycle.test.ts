@@ -122,10 +122,12 @@ cluster.step('without handover_on_stop there is a failover, and the server stays
 
 cluster.step('there is no handover in a pause', async () => {
   const { master } = await cluster.untilWhole();
+  const before = await cluster.postmaster(master);
   await master.run('pgkeeper pause && systemctl stop postgresql && systemctl start postgresql');
   assert.equal(await cluster.untilWrites(), master);
-  assert.match(await master.run('journalctl -u pgkeeper -n 50'), /without a handover: the cluster is paused/);
   await master.run('pgkeeper resume');
+  assert.notEqual(await cluster.postmaster(master), before);
+  assert.match(await master.run('journalctl -u pgkeeper -n 50'), /without a handover: the cluster is paused/);
 });
 
 cluster.step('a reboot of the master is a switchover', async (note) => {

@@ -80,6 +80,8 @@ Description=pgkeeper: handover before ${server} stops
 # This unit stops with the server's unit, and before it and the worker. A crash does not stop it.
 PartOf=${server}
 After=${server} ${worker}
+# Otherwise "systemctl stop postgresql" would return before the stop has begun, and a start would cancel it.
+After=postgresql.service
 StartLimitIntervalSec=0
 
 [Service]
