@@ -5,8 +5,9 @@
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
+import { connectToAny, listenOnAll } from './abstract-socket.js';
 import { textOf } from './text-of.js';
 
 /** The real path, also for a directory that does not exist yet. */
@@ -21,36 +22,30 @@ function markOf(dataDirectory: string): string {
 }
 
 /** Tests the lock without taking it, so that a worker starting now is not refused. False except on Linux. */
-export function workerRuns(dataDirectory: string): Promise<boolean> {
-  if (process.platform !== 'linux') return Promise.resolve(false);
-  return new Promise((resolve) => {
-    const socket = connect(markOf(dataDirectory));
-    socket.once('connect', () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once('error', () => resolve(false));
-  });
+export async function workerRuns(dataDirectory: string): Promise<boolean> {
+  const socket = process.platform === 'linux' ? await connectToAny(markOf(dataDirectory)) : null;
+  socket?.destroy();
+  return socket !== null;
 }
 
 /** Resolves when the worker is ready for the stop, or at once if no worker runs. */
-export function tellOfUnitStop(dataDirectory: string): Promise<void> {
-  return new Promise((resolve) => {
-    const socket = connect(markOf(dataDirectory), () => socket.write('stop\n'));
-    socket.on('error', () => undefined).on('close', () => resolve());
-    socket.resume();
-  });
+export async function tellOfUnitStop(dataDirectory: string): Promise<void> {
+  const socket = await connectToAny(markOf(dataDirectory));
+  if (socket === null) return;
+  socket.write('stop\n');
+  await new Promise((resolve) => socket.resume().once('close', resolve));
 }
 
-const held = new Map<string, Server>();
+const held = new Map<string, readonly Server[]>();
 const silentCallerMs = 5000;
+const mostCallers = 16;
 
 /** False if another worker on this host has the directory. `onUnitStop` must not reject. */
-export function claimDataDirectory(
+export async function claimDataDirectory(
   dataDirectory: string,
   onUnitStop: () => Promise<void> = () => Promise.resolve(),
 ): Promise<boolean> {
-  if (process.platform !== 'linux') return Promise.resolve(true);
+  if (process.platform !== 'linux') return true;
   let stop: Promise<void> | null = null;
   const answer = (socket: Socket): void => {
     socket.unref().on('error', () => undefined);
@@ -63,21 +58,19 @@ export function claimDataDirectory(
       void stop.then(() => socket.destroy());
     });
   };
-  return new Promise((resolve) => {
-    const mark = createServer(answer);
-    mark.maxConnections = 16;
-    mark.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'EADDRINUSE'));
-    mark.listen(markOf(dataDirectory), () => {
-      mark.unref();
-      held.set(dataDirectory, mark);
-      resolve(true);
-    });
-  });
+  return listenOnAll(markOf(dataDirectory), answer).then(
+    (servers) => {
+      for (const server of servers) server.unref().maxConnections = mostCallers;
+      held.set(dataDirectory, servers);
+      return true;
+    },
+    (error: NodeJS.ErrnoException) => error.code !== 'EADDRINUSE',
+  );
 }
 
 /** Lets a worker start on a directory that this process has claimed. */
 export function releaseDataDirectory(dataDirectory: string): void {
-  held.get(dataDirectory)?.close();
+  for (const server of held.get(dataDirectory) ?? []) server.close();
   held.delete(dataDirectory);
 }
 

@@ -203,7 +203,7 @@ export class PackagedCluster {
         await this.assertNothingLost(master);
         if (inUnits) await this.onAll((host) => this.assertInUnit(host));
       } catch (error) {
-        const journal = `journalctl --since @${since} -o short-precise -u 'pgkeeper*' -u 'postgresql*' -n 50 | cut -c8-260`;
+        const journal = `journalctl --since @${since} -o short-precise -u 'pgkeeper*' -u 'postgresql*' | grep -v 'remains running\\|left-over\\|unclean termination' | tail -60 | cut -c8-260`;
         const logs = await this.onAll(async (host) => (await host.attempt(journal)).text);
         throw withLogs(error, logs.join('\n'));
       }

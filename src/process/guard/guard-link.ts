@@ -10,6 +10,7 @@ import { connect, Socket } from 'node:net';
 import type { GuardOrder } from '../../core/guard-deadline.js';
 import type { Guard } from '../../ports.js';
 import { messageOf } from '../../text/error-text.js';
+import { addressesOf } from '../abstract-socket.js';
 import { encodeOrder, type GuardMeeting, guardMeeting } from './guard-protocol.js';
 
 export interface GuardLinkOptions {
@@ -92,13 +93,14 @@ export class GuardLink implements Guard {
     return encodeOrder(order, performance.now(), this.#secret);
   }
 
-  #connect(): void {
+  #connect(attempt = 0): void {
     this.#timer = null;
     if (this.#ended) return;
     const meeting = this.#meeting();
     if (meeting === null) return;
     this.#secret = meeting.secret;
-    const socket = connect({ path: meeting.socket });
+    const addresses = addressesOf(meeting.socket);
+    const socket = connect({ path: addresses[attempt] ?? '' });
     this.#connecting = true;
     socket.unref();
     socket.once('connect', () => {
@@ -111,9 +113,11 @@ export class GuardLink implements Guard {
     // 'close' follows every error.
     socket.on('error', () => undefined);
     socket.once('close', () => {
+      const wasConnected = this.#socket === socket;
       this.#connecting = false;
       this.#socket = null;
       if (this.#ended) return;
+      if (!wasConnected && attempt + 1 < addresses.length) return this.#connect(attempt + 1);
       // With nothing to guard, a guard is started later or not at all. The next order checks again.
       if (this.#last?.kind === 'end-at') this.#begin(this.#last);
       else if (this.#last?.stays === true) this.#beginLater({ kind: 'stand-down' });

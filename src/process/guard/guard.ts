@@ -3,11 +3,12 @@
  * not act, because it was killed, hangs or is stopped. It needs no connection, only a deadline and a data
  * directory.
  */
-import { createServer, type Socket } from 'node:net';
+import type { Server } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../../core/model/types.js';
+import { listenOnAll } from '../abstract-socket.js';
 import { tryToCreateFileInThread } from '../configuration-change.js';
 import { Disk } from '../disk/disk.js';
 import { markAfterThaw, markBoundMs } from '../disk/frozen-fence.js';
@@ -53,7 +54,8 @@ class ServerGuard {
   readonly #finish: () => void;
   readonly #meeting;
   readonly #sources = new Set<Source>();
-  readonly #server = createServer((socket: Socket) => this.read(socket));
+  #servers: readonly Server[] = [];
+  #hasLeft = false;
   #order: GuardMessage = { kind: 'stand-down' };
   /** Held only while the guard is armed. At other times a fresh copy may replace the data directory. */
   #directory: HeldDirectory | null = null;
@@ -68,8 +70,14 @@ class ServerGuard {
   }
 
   listen(): void {
-    this.#server.once('error', () => this.#leave());
-    this.#server.listen(this.#meeting.socket, () => this.#poll());
+    listenOnAll(this.#meeting.socket, (socket) => this.read(socket)).then(
+      (servers) => {
+        this.#servers = servers;
+        if (this.#hasLeft) this.#leave();
+        else this.#poll();
+      },
+      () => this.#leave(),
+    );
   }
 
   leaveWithServer(): void {
@@ -194,7 +202,8 @@ class ServerGuard {
   #leave(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     for (const source of this.#sources) source.destroy();
-    this.#server.close();
+    this.#hasLeft = true;
+    for (const server of this.#servers) server.close();
     this.#finish();
   }
 }

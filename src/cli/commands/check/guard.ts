@@ -3,15 +3,13 @@
  * data directory.
  */
 import { existsSync } from 'node:fs';
-import { connect } from 'node:net';
 import { join } from 'node:path';
 import type { Registry } from '../../../core/model/types.js';
+import { connectToAny } from '../../../process/abstract-socket.js';
 import { guardMeeting } from '../../../process/guard/guard-protocol.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { howToSee, whyUnseen } from '../../connection/unseen-server.js';
-
-const answerBoundMs = 1000;
 
 export interface GuardedServer {
   readonly name: string;
@@ -46,20 +44,13 @@ export async function guardFindings(
 }
 
 /** Tests whether the guard accepts a connection, and sends nothing. Null if this user cannot find out. */
-export function guardAnswers(dataDirectory: string): Promise<boolean | null> {
-  if (!existsSync(join(dataDirectory, 'pgkeeper.guard'))) return Promise.resolve(false);
-  return new Promise((resolve) => {
-    try {
-      const socket = connect({ path: guardMeeting(dataDirectory).socket, timeout: answerBoundMs });
-      const end = (found: boolean) => {
-        socket.destroy();
-        resolve(found);
-      };
-      socket.once('connect', () => end(true));
-      socket.once('error', () => end(false));
-      socket.once('timeout', () => end(false));
-    } catch {
-      resolve(null);
-    }
-  });
+export async function guardAnswers(dataDirectory: string): Promise<boolean | null> {
+  if (!existsSync(join(dataDirectory, 'pgkeeper.guard'))) return false;
+  try {
+    const socket = await connectToAny(guardMeeting(dataDirectory).socket);
+    socket?.destroy();
+    return socket !== null;
+  } catch {
+    return null;
+  }
 }
