@@ -34,8 +34,9 @@ export async function unitFindings(
   if (process.platform !== 'linux' || !isKept || dataDirectory === null) return [];
   if (postmaster === null || !systemdRuns()) return [];
   const unit = await unitOf(postmaster, dataDirectory);
-  if (unit === null) return [];
   const isInstalled = installedUnit(dataDirectory) !== null;
+  // Without D-Bus, only root can ask systemd. The installed files can still be read.
+  if (unit === null) return isInstalled ? ownershipFindings(name, true, settings) : [];
   return [judgeUnit(name, dataDirectory, unit), ...ownershipFindings(name, isInstalled, settings)];
 }
 
