@@ -1,7 +1,7 @@
 /** Parses the command line, runs one command and turns its outcome into an exit code. See pgkeeper.ts. */
 import { CommanderError } from 'commander';
 import { maskConninfo } from '../core/formats/conninfo.js';
-import { ConninfoError } from '../postgres/failure.js';
+import { ConninfoError } from '../postgres/client/failure.js';
 import { helpNewcomer } from './help.js';
 import { createProgram } from './program.js';
 import { CommandFailure, type ExitCode, exitCodes } from './terminal/exit-codes.js';

@@ -3,7 +3,7 @@
  */
 import { uptime } from 'node:os';
 import type { Clock } from '../ports.js';
-import { onDeadline } from '../postgres/deadline.js';
+import { onDeadline } from '../postgres/client/deadline.js';
 
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),

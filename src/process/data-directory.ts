@@ -5,7 +5,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { formatConninfo, keywordOf, withKeywords } from '../core/formats/conninfo.js';
-import { defaultSocketFolder } from '../postgres/node-address.js';
+import { defaultSocketFolder } from '../postgres/client/node-address.js';
 import { parseInteger, parseList } from '../text/setting-values.js';
 import { type FileContents, lastValue, readConfigurationFile } from './configuration-file.js';
 import { textOf } from './text-of.js';

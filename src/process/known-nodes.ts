@@ -7,7 +7,7 @@ import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { replicationConninfo } from '../core/detection/replication-host.js';
 import type { Voter } from '../core/model/types.js';
-import { queryWithDeadline, withClient } from '../postgres/connect.js';
+import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
 import { replaceFile } from './configuration-change.js';
 import { textOf } from './text-of.js';

@@ -7,7 +7,7 @@ import type { RejoinMode } from '../core/model/effects.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Emit, OwnServer } from '../ports.js';
-import { queryWithDeadline, withClient } from '../postgres/connect.js';
+import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';

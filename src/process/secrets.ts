@@ -7,8 +7,8 @@ import { chownSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatConninfo, parseConninfo, secretKeywords } from '../core/formats/conninfo.js';
-import { resolveKeywords, withoutService } from '../postgres/connection-parameters.js';
-import { withoutLimits } from '../postgres/session-settings.js';
+import { resolveKeywords, withoutService } from '../postgres/client/connection-parameters.js';
+import { withoutLimits } from '../postgres/client/session-settings.js';
 
 export interface ProgramAccess {
   /** The conninfo for the program's command line. */

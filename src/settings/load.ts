@@ -5,7 +5,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { keywordOf, parseConninfo } from '../core/formats/conninfo.js';
-import { classifyFailure, type Failure, isSilence } from '../postgres/failure.js';
+import { classifyFailure, type Failure, isSilence } from '../postgres/client/failure.js';
 import { type FileEntry, readConfigurationFile } from '../process/configuration-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import {

@@ -3,8 +3,8 @@
  * shows. It uses one short session and changes nothing.
  */
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../postgres/connect.js';
-import { fileSettingNameSql } from '../postgres/file-settings.js';
+import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { fileSettingNameSql } from '../postgres/client/file-settings.js';
 import type { FileEntry } from '../process/configuration-file.js';
 import { textOfBytes } from '../process/raw-text.js';
 import { definitions } from './settings.js';

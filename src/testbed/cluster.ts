@@ -6,8 +6,8 @@
 import { chmodSync, chownSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { grantsFor } from '../postgres/grants.js';
-import { migrateUp } from '../postgres/migrations.js';
+import { grantsFor } from '../postgres/registry/grants.js';
+import { migrateUp } from '../postgres/registry/migrations.js';
 import { ownerOfServers } from '../process/default-owner.js';
 import type { PostgresInstallation } from '../process/find-postgres.js';
 import { freePort } from './free-port.js';

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
-import { discardClient } from '../postgres/connect.js';
+import { discardClient } from '../postgres/client/connect.js';
 import type { TestServer } from './server.js';
 
 export interface Acknowledged {

@@ -1,7 +1,7 @@
 /** Creates the clusters of one benchmark case, and removes them afterwards. */
 
 import { replicationRoom } from '../../src/cli/commands/setup/server-settings.js';
-import { shortRetryInterval } from '../../src/postgres/observation.js';
+import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';

@@ -8,7 +8,7 @@ import type { Answered, RegisteredNode } from '../../src/cli/cluster/server-poll
 import type { ServerFacts } from '../../src/cli/commands/check/facts.js';
 import { parseLsn } from '../../src/core/formats/lsn.js';
 import type { Observation, Registry, Voter } from '../../src/core/model/types.js';
-import type { Failure } from '../../src/postgres/failure.js';
+import type { Failure } from '../../src/postgres/client/failure.js';
 
 export function voterOf(name: string, seqno: number, kind: Voter['kind'] = 'node'): Voter {
   return { name, kind, conninfo: `host=${name}`, database: 'postgres', seqno };

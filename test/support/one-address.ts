@@ -1,6 +1,6 @@
 /** A client session on an address that leads to one of several nodes. */
 import pg from 'pg';
-import { discardClient } from '../../src/postgres/connect.js';
+import { discardClient } from '../../src/postgres/client/connect.js';
 import type { Address } from './http-client.js';
 
 export async function connectTo({ host, port }: Address, boundMs = 30_000): Promise<pg.Client> {

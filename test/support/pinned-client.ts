@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { discardClient } from '../../src/postgres/connect.js';
+import { discardClient } from '../../src/postgres/client/connect.js';
 import type { TestServer } from '../../src/testbed/server.js';
 import { type Acknowledged, writesTable } from '../../src/testbed/writer.js';
 

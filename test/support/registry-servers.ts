@@ -7,7 +7,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../src/core/formats/conninfo.js';
-import { migrateUp } from '../../src/postgres/migrations.js';
+import { migrateUp } from '../../src/postgres/registry/migrations.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
 import { freePort } from '../../src/testbed/free-port.js';

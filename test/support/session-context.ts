@@ -1,6 +1,6 @@
 /** A session context, for tests that run a worker's commands without a worker. */
 import type pg from 'pg';
-import type { SessionContext } from '../../src/postgres/session-context.js';
+import type { SessionContext } from '../../src/postgres/voting/session-context.js';
 
 export function contextOf(client: pg.Client, changes: Partial<SessionContext> = {}): SessionContext {
   return {

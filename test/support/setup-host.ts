@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { connectingAs, ownerFor } from '../../src/cli/commands/setup/owner.js';
 import { withKeywords } from '../../src/core/formats/conninfo.js';
-import { openClient } from '../../src/postgres/connect.js';
+import { openClient } from '../../src/postgres/client/connect.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
 import { ownerOfServers } from '../../src/process/default-owner.js';
 import { findPostgres } from '../../src/process/find-postgres.js';

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import type { Command, Heed } from '../../src/core/model/effects.js';
 import type { Answer, KeeperEvent } from '../../src/core/model/events.js';
-import { PostgresVoterSessions } from '../../src/postgres/voter-sessions.js';
+import { PostgresVoterSessions } from '../../src/postgres/voting/voter-sessions.js';
 
 const deadlineMs = 20_000;
 

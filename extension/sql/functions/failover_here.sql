@@ -1,6 +1,6 @@
 -- Requests a failover to this standby while the cluster has no master. A standby cannot write, so the request
 -- is an advisory lock that lasts as long as this session. The local worker checks for it every second while
--- there is no master. src/postgres/operator-lock.ts has the same lock class.
+-- there is no master. src/postgres/voting/operator-lock.ts has the same lock class.
 
 create function pgkeeper.failover_here(accept_data_loss boolean default false) returns void
 language plpgsql volatile

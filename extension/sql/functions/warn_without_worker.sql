@@ -1,5 +1,5 @@
 -- A registered node looks protected in node_info, but only its worker protects it. The worker is found by the
--- session in which it publishes its settings on the local server (src/postgres/worker-settings.ts). It has
+-- session in which it publishes its settings on the local server (src/postgres/voting/worker-settings.ts). It has
 -- that session before the node is registered. The condition on the role is that of worker_beside.
 
 create function pgkeeper.warn_without_worker(node_name text, conninfo text) returns void

@@ -1,6 +1,6 @@
 -- Does that node's worker have a session on this server? The session is found by its application_name, which
 -- is truncated to 63 bytes. Any role can choose that name, so only the current role and members of pg_monitor
--- count, as in src/postgres/worker-role.ts.
+-- count, as in src/postgres/client/worker-role.ts.
 
 create function pgkeeper.worker_beside(node text) returns boolean
 language sql stable

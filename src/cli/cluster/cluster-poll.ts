@@ -13,8 +13,8 @@ import {
   type Replica,
   type Voter,
 } from '../../core/model/types.js';
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
-import { classifyFailure, type Failure } from '../../postgres/failure.js';
+import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { classifyFailure, type Failure } from '../../postgres/client/failure.js';
 import { type Judged, judge } from '../../settings/check.js';
 import { definitionOf } from '../../settings/settings.js';
 import { mergeEntries, type SettingEntry } from '../../settings/sources.js';

@@ -1,6 +1,6 @@
 /** The shape of `pgkeeper status --json`. Users rely on it: never rename or remove a key. */
 import type { GateState } from '../../core/model/types.js';
-import type { HostCondition } from '../../postgres/host-notices.js';
+import type { HostCondition } from '../../postgres/reports/host-notices.js';
 import type { SyncMode } from './cluster-poll.js';
 import type { SyncSet } from './sync-set.js';
 

@@ -1,5 +1,5 @@
 /** Stalled and full disks, as the workers report them. Pure. */
-import { type DiskTrouble, troubleIn } from '../../postgres/disk-notices.js';
+import { type DiskTrouble, troubleIn } from '../../postgres/reports/disk-notices.js';
 import type { ClusterPoll } from './cluster-poll.js';
 import { about, type Finding } from './finding.js';
 

@@ -2,7 +2,7 @@
 
 import { holdNames, isOnThisHistory } from '../../core/model/types.js';
 import { resolveWish } from '../../core/replication/sync-plan.js';
-import type { Durability } from '../../postgres/durability-notice.js';
+import type { Durability } from '../../postgres/reports/durability-notice.js';
 import { formatBytes } from '../../text/bytes.js';
 import { answered, type ClusterPoll, settingsOfNode } from './cluster-poll.js';
 import type { Answered } from './server-poll.js';

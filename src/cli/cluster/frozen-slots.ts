@@ -4,7 +4,7 @@
  */
 import type pg from 'pg';
 import { frozenSlots, type LogicalPoll, lastingSlots } from '../../core/replication/logical-slots.js';
-import { pollLogicalSlots } from '../../postgres/logical-slots.js';
+import { pollLogicalSlots } from '../../postgres/upkeep/logical-slots.js';
 import { serverPollDeadlineMs } from './cluster-poll.js';
 import { about, type Finding } from './finding.js';
 

@@ -1,5 +1,5 @@
 /** What the workers report about their servers' programs and systemd units. Pure. */
-import { conditionsIn, type HostCondition } from '../../postgres/host-notices.js';
+import { conditionsIn, type HostCondition } from '../../postgres/reports/host-notices.js';
 import type { ClusterPoll } from './cluster-poll.js';
 import { about, type Finding } from './finding.js';
 

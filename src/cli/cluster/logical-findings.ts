@@ -12,8 +12,8 @@ import {
   slotNamed,
   whyNeverCopied,
 } from '../../core/replication/logical-slots.js';
-import { withClient } from '../../postgres/connect.js';
-import { pollLogicalSlots, readAwaitedSlots } from '../../postgres/logical-slots.js';
+import { withClient } from '../../postgres/client/connect.js';
+import { pollLogicalSlots, readAwaitedSlots } from '../../postgres/upkeep/logical-slots.js';
 import { answered, type ClusterPoll, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
 import { about, type Finding } from './finding.js';
 

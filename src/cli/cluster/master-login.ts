@@ -4,9 +4,9 @@
  * used only if the operator could take its role by SET ROLE, so nobody gains a right.
  */
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline, targetOf } from '../../postgres/connect.js';
-import { resolveKeywords, withoutService } from '../../postgres/connection-parameters.js';
-import { wholeConninfo } from '../../postgres/node-address.js';
+import { queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { resolveKeywords, withoutService } from '../../postgres/client/connection-parameters.js';
+import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { ConnectionFailure, connect, connectTimeoutMs, type Session } from '../connection/session.js';
 
 /** These say how to verify the server. None of them identifies the client. */

@@ -5,8 +5,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/connect.js';
-import { isWorkerSql } from '../../postgres/worker-role.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { isWorkerSql } from '../../postgres/client/worker-role.js';
 
 /** The worker polls at least once a second. Statements that are closer together count as one. */
 const leastGapMs = 800;

@@ -1,5 +1,5 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
-import { isCommandSessionSql, isWorkerSessionSql } from '../../postgres/worker-role.js';
+import { isCommandSessionSql, isWorkerSessionSql } from '../../postgres/client/worker-role.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 
 export interface ForeignSession {
@@ -8,7 +8,7 @@ export interface ForeignSession {
   readonly application: string;
   readonly database: string;
   readonly isSuperuser: boolean;
-  /** An election terminates this session if it holds up replay (endSessions in postgres/commands.ts). */
+  /** An election terminates this session if it holds up replay (endSessions in postgres/voting/commands.ts). */
   readonly isEndedByElection: boolean;
 }
 

@@ -3,7 +3,7 @@
  * to do.
  */
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline } from '../../postgres/connect.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { failureText } from '../connection/failure-text.js';
 import { ownCall } from '../connection/server-owner.js';
 import {

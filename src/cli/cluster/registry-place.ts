@@ -1,8 +1,8 @@
 /** Explains why a command cannot read the registry: it is in another database, not installed, or locked. */
 
 import type pg from 'pg';
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
-import { keepsReadersOut } from '../../postgres/poll.js';
+import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { keepsReadersOut } from '../../postgres/voting/poll.js';
 import type { Session } from '../connection/session.js';
 import { installHint } from '../connection/sql-failure.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';

@@ -4,8 +4,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/connect.js';
-import { isWorkerSessionSql } from '../../postgres/worker-role.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { isWorkerSessionSql } from '../../postgres/client/worker-role.js';
 import type { Session } from '../connection/session.js';
 import { pollAsked, serverPollDeadlineMs } from './cluster-poll.js';
 import { commitsHeld, type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';

@@ -3,9 +3,14 @@ import type pg from 'pg';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
-import { backstopFor, queryWithDeadline } from '../../postgres/connect.js';
-import { type Durability, durabilityIn, durabilityNoticeSql } from '../../postgres/durability-notice.js';
-import { observeBy } from '../../postgres/poll.js';
+import { backstopFor, queryWithDeadline } from '../../postgres/client/connect.js';
+import { isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
+import {
+  type Durability,
+  durabilityIn,
+  durabilityNoticeSql,
+} from '../../postgres/reports/durability-notice.js';
+import { observeBy } from '../../postgres/voting/poll.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -15,9 +20,8 @@ import {
   witnessSql,
   witnessTableSql,
   witnessValues,
-} from '../../postgres/witness.js';
-import { isWorkerSessionSql, isWorkerSql } from '../../postgres/worker-role.js';
-import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgres/worker-settings.js';
+} from '../../postgres/voting/witness.js';
+import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgres/voting/worker-settings.js';
 import { definitions } from '../../settings/settings.js';
 import { isVoteLockSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
 
@@ -62,9 +66,9 @@ export interface Answered {
   readonly workerSettings: ShownSettings | null;
   /** What the worker reports. Null without a worker, and if it uses the defaults. */
   readonly durability?: Durability | null;
-  /** Names of the sessions by which workers report a stalled or full disk (postgres/disk-notices.ts). */
+  /** Names of the sessions by which workers report a stalled or full disk (postgres/reports/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
-  /** The same for the server's program and unit (postgres/host-notices.ts). */
+  /** The same for the server's program and unit (postgres/reports/host-notices.ts). */
   readonly hostNotices?: readonly string[];
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];

@@ -3,7 +3,7 @@
  * master, NOTIFY triggers the next poll early. A standby does not allow LISTEN.
  */
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/connect.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { parseDuration } from '../../text/duration.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { connect, connectTimeoutMs, type Session, withSession } from '../connection/session.js';

@@ -8,14 +8,14 @@ import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { pauseOf } from '../../core/model/plan.js';
-import { queryWithDeadline } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import {
   operatorLock,
   operatorLockClass,
   resumeLockClass,
   resumeLockObject,
-} from '../../postgres/operator-lock.js';
+} from '../../postgres/voting/operator-lock.js';
 import { parseDuration } from '../../text/duration.js';
 import {
   answered,

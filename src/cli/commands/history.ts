@@ -1,5 +1,5 @@
 /** `pgkeeper history`: prints one line for each change of master. */
-import { type MasterChange, readHistory, reasonText } from '../../postgres/history.js';
+import { type MasterChange, readHistory, reasonText } from '../../postgres/registry/history.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { withSession } from '../connection/session.js';
 import { grantsHint, sqlFailure } from '../connection/sql-failure.js';

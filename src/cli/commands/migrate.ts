@@ -1,6 +1,6 @@
 /** `pgkeeper migrate`: installs or removes the SQL objects. It needs no extension files on the master. */
-import { clientConfigOf } from '../../postgres/connect.js';
-import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/migrations.js';
+import { clientConfigOf } from '../../postgres/client/connect.js';
+import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/registry/migrations.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { connectionFailure, connectTimeoutMs, withSession } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';

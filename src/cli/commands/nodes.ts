@@ -6,8 +6,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
-import { queryWithDeadline } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import { nodeNameProblem } from '../../settings/check.js';
 import { parseDuration } from '../../text/duration.js';
 import { pollCluster } from '../cluster/cluster-poll.js';

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
-import { sendRequest } from '../../postgres/restart-request.js';
+import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
-import { queryWithDeadline } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
-import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/restart-request.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
+import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../cluster/cluster-poll.js';
 import { loginOnMaster } from '../cluster/master-login.js';
 import { onMaster } from '../cluster/on-master.js';

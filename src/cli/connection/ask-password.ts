@@ -3,8 +3,8 @@
  * source supplies. A trial connection finds that out before the command starts, so no command runs twice.
  */
 import type { Command } from 'commander';
-import { noPassword, targetOf, withClient } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { noPassword, targetOf, withClient } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import { loadSettings } from '../../settings/load.js';
 import { promptForPassword } from '../terminal/password-prompt.js';
 import { conninfoOf } from './connection-options.js';

@@ -11,7 +11,7 @@ import {
   parseConninfo,
   withKeywords,
 } from '../../core/formats/conninfo.js';
-import { typedConninfo, withoutService } from '../../postgres/connection-parameters.js';
+import { typedConninfo, withoutService } from '../../postgres/client/connection-parameters.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 
 export { conninfoProblem };

@@ -1,5 +1,5 @@
 /** Rewords network errors of a failed connection for the operator. Other messages pass unchanged. */
-import { type Failure, isSilence } from '../../postgres/failure.js';
+import { type Failure, isSilence } from '../../postgres/client/failure.js';
 
 export function failureText({ kind, message }: Failure): string {
   if (!isSilence(kind)) return message;

@@ -2,9 +2,14 @@
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost, listOf, replicationProblem } from '../../core/formats/conninfo-rules.js';
-import { discardClient, openClient, queryWithDeadline, targetOf } from '../../postgres/connect.js';
-import { type Keywords, resolveKeywords } from '../../postgres/connection-parameters.js';
-import { ConninfoError, classifyFailure, type Failure, type FailureKind } from '../../postgres/failure.js';
+import { discardClient, openClient, queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { type Keywords, resolveKeywords } from '../../postgres/client/connection-parameters.js';
+import {
+  ConninfoError,
+  classifyFailure,
+  type Failure,
+  type FailureKind,
+} from '../../postgres/client/failure.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { failureText } from './failure-text.js';
 import { ownCall, ownerHint } from './server-owner.js';

@@ -1,5 +1,5 @@
 /** Turns the error of a command's SQL statement into a message, hints and an exit code. */
-import { classifyFailure } from '../../postgres/failure.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import { asCommandAdvice } from '../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 

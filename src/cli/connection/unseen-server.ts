@@ -3,7 +3,7 @@
  * becomes master. If it could not see them, it would mistake a running server for a dead one.
  */
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/connect.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { serverProcesses } from '../../process/processes.js';
 
 const boundMs = 2000;

@@ -3,8 +3,8 @@
  * from the worker's memory: reading the data directory would block the event loop on a stalled disk.
  */
 import { maskConninfo } from '../../core/formats/conninfo.js';
-import { backstopFor, discardClient, withClient } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { backstopFor, discardClient, withClient } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import { failureText } from '../connection/failure-text.js';
 import type { Session } from '../connection/session.js';
 

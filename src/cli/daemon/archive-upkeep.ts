@@ -13,6 +13,8 @@ import type { Lsn } from '../../core/formats/lsn.js';
 import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Logger } from '../../logging.js';
+import type { KeptSession } from '../../postgres/client/kept-session.js';
+import { wholeConninfo } from '../../postgres/client/node-address.js';
 import {
   type LocalArchiver,
   localArchiver,
@@ -20,9 +22,7 @@ import {
   masterPosition,
   oldestPendingSegment,
   presenceOf,
-} from '../../postgres/archiver.js';
-import type { KeptSession } from '../../postgres/kept-session.js';
-import { wholeConninfo } from '../../postgres/node-address.js';
+} from '../../postgres/upkeep/archiver.js';
 import { postmasterEnvironment } from '../../process/archive/archive-command.js';
 import { archivePending, rangesOf } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';

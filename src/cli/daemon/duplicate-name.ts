@@ -4,9 +4,9 @@
  * the address in the registry.
  */
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/connect.js';
-import { wholeConninfo } from '../../postgres/node-address.js';
-import { isWorkerSql } from '../../postgres/worker-role.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { wholeConninfo } from '../../postgres/client/node-address.js';
+import { isWorkerSql } from '../../postgres/client/worker-role.js';
 import type { LoadedSettings } from '../../settings/load.js';
 import type { Settings } from '../../settings/settings.js';
 import { describeTarget } from '../connection/session.js';

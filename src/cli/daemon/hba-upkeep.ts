@@ -6,14 +6,14 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
-import { reloadServer } from '../../postgres/cluster-settings.js';
+import { reloadServer } from '../../postgres/registry/cluster-settings.js';
 import {
   canReadHba,
   readHbaServer,
   readHbaVersion,
   readStoredRules,
   type StoredRules,
-} from '../../postgres/hba.js';
+} from '../../postgres/registry/hba.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { parseReport } from '../../settings/cluster/report.js';

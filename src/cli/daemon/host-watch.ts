@@ -1,8 +1,8 @@
 /** Watches the local server's program and systemd unit, and shows what it finds to commands and metrics. */
 import { readlink } from 'node:fs/promises';
 import type { Logger } from '../../logging.js';
-import { type HostCondition, hostConditions, hostNoticeOf } from '../../postgres/host-notices.js';
-import { NoticeSessions } from '../../postgres/notice-sessions.js';
+import { type HostCondition, hostConditions, hostNoticeOf } from '../../postgres/reports/host-notices.js';
+import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { runningPostmaster } from '../../process/log-file.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';
 

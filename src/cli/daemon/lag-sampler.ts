@@ -1,7 +1,7 @@
 /** Decides when the master's worker samples the standbys' lag, and logs each kind of failure once. */
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
-import { maintainLagHistory } from '../../postgres/lag-history.js';
+import { maintainLagHistory } from '../../postgres/upkeep/lag-history.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 

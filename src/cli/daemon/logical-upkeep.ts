@@ -24,7 +24,8 @@ import {
   lastingSlots,
 } from '../../core/replication/logical-slots.js';
 import type { Logger } from '../../logging.js';
-import { KeptSession } from '../../postgres/kept-session.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { wholeConninfo } from '../../postgres/client/node-address.js';
 import {
   dropOnStandby,
   isSlotSyncWaiting,
@@ -34,9 +35,8 @@ import {
   readSurroundings,
   type Surroundings,
   writeAwaitedSlots,
-} from '../../postgres/logical-slots.js';
-import { wholeConninfo } from '../../postgres/node-address.js';
-import { SlotCopy } from '../../postgres/slot-copy.js';
+} from '../../postgres/upkeep/logical-slots.js';
+import { SlotCopy } from '../../postgres/upkeep/slot-copy.js';
 import { endSlotSyncWorker } from '../../process/processes.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';

@@ -1,6 +1,6 @@
 /** The changes of master in the shape of Patroni's `GET /history`. Pure. */
 import { parseLsn } from '../../core/formats/lsn.js';
-import { type MasterChange, reasonText } from '../../postgres/history.js';
+import { type MasterChange, reasonText } from '../../postgres/registry/history.js';
 
 /** Like a timeline history file, a line has the timeline that ended, and the position where it did. */
 export function patroniHistory(changes: readonly MasterChange[]): readonly (readonly unknown[])[] {

@@ -9,7 +9,7 @@ import {
   type RestartRequest,
   readRequests,
   showAnswer,
-} from '../../postgres/restart-request.js';
+} from '../../postgres/reports/restart-request.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { WorkerView } from '../../worker/worker.js';
 

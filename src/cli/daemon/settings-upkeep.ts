@@ -14,7 +14,7 @@ import {
   readStoredSettings,
   reloadServer,
   type StoredSettings,
-} from '../../postgres/cluster-settings.js';
+} from '../../postgres/registry/cluster-settings.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { rowsForReplica } from '../../settings/cluster/replica-values.js';

@@ -1,7 +1,7 @@
 /** `pgkeeper worker --handover`: when the master's worker is told to stop, it runs a switchover first. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { openClient, queryWithDeadline } from '../../postgres/connect.js';
-import { wholeConninfo } from '../../postgres/node-address.js';
+import { openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { messageOf } from '../../text/error-text.js';
 import { untilFinished } from '../commands/switchover/switchover.js';
 

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { openRequest } from '../../core/model/plan.js';
-import { queryWithDeadline } from '../../postgres/connect.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { runningPostmaster } from '../../process/log-file.js';
 import type { ServerControl } from '../../process/server-control.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';

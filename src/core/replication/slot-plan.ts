@@ -7,7 +7,7 @@
  * has the WAL that any node still needs. A slot never moves back.
  *
  * Each replica has a slot on each node too. It never streams through it, because its source changes. The
- * master's worker advances it, or the replica's worker if it cascades (postgres/replica-slot.ts).
+ * master's worker advances it, or the replica's worker if it cascades (postgres/upkeep/replica-slot.ts).
  */
 import type { Lsn } from '../formats/lsn.js';
 import { isManagedSlot, slotNameOf } from '../formats/slot-names.js';

@@ -6,7 +6,7 @@
 import { chownSync, closeSync, fsyncSync, ftruncateSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type pg from 'pg';
-import { discardClient, openClient } from '../../postgres/connect.js';
+import { discardClient, openClient } from '../../postgres/client/connect.js';
 import { replaceFile } from '../configuration-change.js';
 import type { FillOptions } from './fill-options.js';
 import { makeFolder } from './kept-files.js';

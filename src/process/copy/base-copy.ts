@@ -9,7 +9,7 @@ import { accessSync, constants, existsSync, readdirSync, renameSync, rmSync } fr
 // Asynchronous, so that removing terabytes does not block the worker.
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { targetOf } from '../../postgres/connect.js';
+import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { replaceFile } from '../configuration-change.js';
 import { removeStaleLocks } from '../start-traces.js';

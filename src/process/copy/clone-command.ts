@@ -6,7 +6,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { maskConninfo } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/connect.js';
+import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { fillPlaceholders } from '../hook.js';
 import { endAllProcesses, serverProcesses } from '../processes.js';

@@ -1,8 +1,8 @@
 /** Checks the source of a copy before any local data are removed. */
 import { randomBytes } from 'node:crypto';
 import type pg from 'pg';
-import { withClient } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { withClient } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import { refuseTablespaces } from './backup-functions.js';
 import { hasBaseBackup } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';

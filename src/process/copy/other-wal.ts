@@ -4,7 +4,7 @@
  * pg_rewind misses it.
  */
 import type { Lsn } from '../../core/formats/lsn.js';
-import { queryWithDeadline, withClient } from '../../postgres/connect.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { bytesAt } from '../bytes-at.js';
 import { readControlFile } from '../control-file.js';
 import { ownHistory, partingOf, sourceHistory } from './timelines.js';

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { readsArchive } from '../../core/formats/restore-command.js';
-import { targetOf } from '../../postgres/connect.js';
+import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { configuredArchive } from '../archive/archive-command.js';
 import { dropReadyFilesOfSource } from '../archive/pending-wal.js';

@@ -5,8 +5,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/connect.js';
-import { classifyFailure } from '../../postgres/failure.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
 import { postgresFolders } from './data-layout.js';
 

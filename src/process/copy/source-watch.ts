@@ -3,8 +3,8 @@
  * and pg_basebackup would wait forever for a hung server, because its kernel keeps the connection alive. A
  * source that is merely busy still answers.
  */
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/connect.js';
-import { classifyFailure, speaksProtocol } from '../../postgres/failure.js';
+import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { classifyFailure, speaksProtocol } from '../../postgres/client/failure.js';
 
 const pauseMs = 3000;
 const askBoundMs = 5000;

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
-import { queryWithDeadline, withClient } from '../../postgres/connect.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 
 export interface History {
   readonly timeline: number;

@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import type { Emit } from '../../ports.js';
-import type { DiskTrouble } from '../../postgres/disk-notices.js';
+import type { DiskTrouble } from '../../postgres/reports/disk-notices.js';
 import { formatBytes } from '../../text/bytes.js';
 import { completedWrites } from './device-counters.js';
 import type { Disk, DiskPlace } from './disk.js';

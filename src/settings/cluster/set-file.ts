@@ -6,7 +6,7 @@
 import type { Stats } from 'node:fs';
 import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { SettingRow } from '../../postgres/cluster-settings.js';
+import type { SettingRow } from '../../postgres/registry/cluster-settings.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 

@@ -2,7 +2,7 @@
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
-import type { Changes, Parameter, ServerUse } from '../../postgres/cluster-settings.js';
+import type { Changes, Parameter, ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { type FileEntry, readConfigurationFile } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { parseInteger } from '../../text/setting-values.js';

@@ -1,7 +1,7 @@
 /** One node's pg_hba.conf: reads it together with the server's view of it, and replaces it. */
 import { readFile, realpath, stat } from 'node:fs/promises';
 import type pg from 'pg';
-import { type HbaFileRules, type HbaPlace, readFileRules } from '../../postgres/hba.js';
+import { type HbaFileRules, type HbaPlace, readFileRules } from '../../postgres/registry/hba.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { mayKeepOwner, writeLike } from '../cluster/set-file.js';
 import { accessProblems } from '../cluster/trial.js';

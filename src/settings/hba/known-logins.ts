@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
-import type { ConnectedClient, HbaServer } from '../../postgres/hba.js';
+import type { ConnectedClient, HbaServer } from '../../postgres/registry/hba.js';
 import { addressOf, networkOf } from './addresses.js';
 import type { KnownLogin } from './lockouts.js';
 import type { Surroundings } from './matching.js';

@@ -2,7 +2,7 @@
  * The rules of pg_hba.conf in one form, from a text or from pg_hba_file_rules. Pure. Only PostgreSQL judges
  * whether a text is valid. This file reads a valid text, to find out whom it admits.
  */
-import type { HbaPlace, HbaRule } from '../../postgres/hba.js';
+import type { HbaPlace, HbaRule } from '../../postgres/registry/hba.js';
 import { type Network, networkOf } from './addresses.js';
 
 export interface Token {

@@ -4,7 +4,7 @@
  * line ends it before it accepts a connection or reads any data.
  */
 import { join } from 'node:path';
-import type { HbaServer } from '../../postgres/hba.js';
+import type { HbaServer } from '../../postgres/registry/hba.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import { plainMessages, withScratch } from '../cluster/scratch-directory.js';

@@ -1,6 +1,6 @@
 /** Checks shared rules on one node: against its server's program, its pg_hba.conf and the logins it needs. */
 import type pg from 'pg';
-import { type HbaServer, readMemberships } from '../../postgres/hba.js';
+import { type HbaServer, readMemberships } from '../../postgres/registry/hba.js';
 import { fileProblems, type HbaFile, rulesNow, rulesWith } from './hba-file.js';
 import { clusterLogins, interfacesOfHost, otherLogins } from './known-logins.js';
 import { type KnownLogin, lockoutOf } from './lockouts.js';

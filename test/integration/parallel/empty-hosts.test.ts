@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { withClient } from '../../../src/postgres/connect.js';
+import { withClient } from '../../../src/postgres/client/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../../src/testbed/writer.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { grantsFor } from '../../../src/postgres/grants.js';
+import { grantsFor } from '../../../src/postgres/registry/grants.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { keeperRole, TestCluster, type TestNode } from '../../../src/testbed/cluster.js';

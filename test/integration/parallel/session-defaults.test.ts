@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import { withClient } from '../../../src/postgres/connect.js';
+import { withClient } from '../../../src/postgres/client/connect.js';
 import { replaceFile } from '../../../src/process/configuration-change.js';
 import { keeperRole, makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';

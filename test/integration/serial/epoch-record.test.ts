@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
-import { runCommand } from '../../../src/postgres/commands.js';
+import { runCommand } from '../../../src/postgres/voting/commands.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 import { contextOf } from '../../support/session-context.js';
 

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { discardClient } from '../../../src/postgres/connect.js';
+import { discardClient } from '../../../src/postgres/client/connect.js';
 import { replaceFile } from '../../../src/process/configuration-change.js';
 import { readControlFile } from '../../../src/process/control-file.js';
 import { endWalSenders } from '../../../src/process/processes.js';

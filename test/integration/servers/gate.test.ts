@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { disarmGate, GateLink } from '../../../src/postgres/gate-link.js';
+import { disarmGate, GateLink } from '../../../src/postgres/voting/gate-link.js';
 import { until } from '../../../src/testbed/until.js';
 import { gateFolder, gateSettings } from '../../support/gate-module.js';
 import { installation, ServerPair } from '../../support/server-pair.js';

@@ -3,8 +3,12 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type pg from 'pg';
 import { LagSampler } from '../../../src/cli/daemon/lag-sampler.js';
-import { type MasterChange, readHistory } from '../../../src/postgres/history.js';
-import { maintainLagHistory, mostLagSamples, readLagHistory } from '../../../src/postgres/lag-history.js';
+import { type MasterChange, readHistory } from '../../../src/postgres/registry/history.js';
+import {
+  maintainLagHistory,
+  mostLagSamples,
+  readLagHistory,
+} from '../../../src/postgres/upkeep/lag-history.js';
 import { until } from '../../../src/testbed/until.js';
 import { byHand } from '../../support/by-hand.js';
 import { pgkeeper } from '../../support/command-line.js';

@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import type { Finding } from '../../../src/cli/cluster/finding.js';
 import { receiverName } from '../../../src/cli/commands/check/facts.js';
 import { registeredConninfoProblem } from '../../../src/core/formats/conninfo-rules.js';
-import { pollThrough } from '../../../src/postgres/probe.js';
+import { pollThrough } from '../../../src/postgres/voting/probe.js';
 import { until } from '../../../src/testbed/until.js';
 import { BrokenServer } from '../../support/broken-servers.js';
 import { byHand, witnessByHand } from '../../support/by-hand.js';

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { type MigrationOutcome, migrateDown, migrateUp } from '../../../src/postgres/migrations.js';
+import { type MigrationOutcome, migrateDown, migrateUp } from '../../../src/postgres/registry/migrations.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';

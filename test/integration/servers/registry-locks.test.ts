@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
-import { grantsFor } from '../../../src/postgres/grants.js';
-import { writeSync } from '../../../src/postgres/registry.js';
+import { grantsFor } from '../../../src/postgres/registry/grants.js';
+import { writeSync } from '../../../src/postgres/voting/registry-writes.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { refusal } from '../../support/refusal.js';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
-import { grantsFor } from '../../../src/postgres/grants.js';
+import { grantsFor } from '../../../src/postgres/registry/grants.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { BrokenServer, breakages } from '../../support/broken-servers.js';

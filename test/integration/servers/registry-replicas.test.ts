@@ -4,7 +4,7 @@ import { after, before, describe, test } from 'node:test';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import { replicasOf } from '../../../src/core/model/replicas.js';
 import type { Registry } from '../../../src/core/model/types.js';
-import { writeEpoch } from '../../../src/postgres/write-epoch.js';
+import { writeEpoch } from '../../../src/postgres/voting/write-epoch.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 import { contextOf } from '../../support/session-context.js';

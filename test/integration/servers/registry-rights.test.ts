@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import pg from 'pg';
 import { missingRightsSql } from '../../../src/cli/commands/check/missing-rights.js';
-import { grantsFile, grantsFor } from '../../../src/postgres/grants.js';
+import { grantsFile, grantsFor } from '../../../src/postgres/registry/grants.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { byHand } from '../../support/by-hand.js';

@@ -9,7 +9,7 @@ import type pg from 'pg';
 import type { Finding } from '../../../src/cli/cluster/finding.js';
 import { factsOf } from '../../../src/cli/commands/check/facts.js';
 import { parseStandbyNames } from '../../../src/core/formats/standby-names.js';
-import { readWish } from '../../../src/postgres/questions.js';
+import { readWish } from '../../../src/postgres/voting/questions.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
 import { bytesOfText, shellCommandOf } from '../../../src/process/raw-text.js';
 import { readServerSettings } from '../../../src/settings/server-source.js';

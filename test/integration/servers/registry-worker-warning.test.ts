@@ -1,7 +1,7 @@
 /** add_node warns of a node that has no worker, and registers it all the same. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { shownNameSql } from '../../../src/postgres/worker-settings.js';
+import { shownNameSql } from '../../../src/postgres/voting/worker-settings.js';
 import { until } from '../../../src/testbed/until.js';
 import { TestWorker } from '../../../src/testbed/worker-process.js';
 import { pgkeeper, program } from '../../support/command-line.js';

@@ -1,12 +1,12 @@
 /**
- * Compares src/postgres/tables.ts with an installed registry. The compiler checks the list below against the
+ * Compares src/postgres/registry/tables.ts with an installed registry. The compiler checks the list below against the
  * types, and the test checks it against the server, so neither can change alone.
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { type Insertable, Kysely, PostgresDialect, type Selectable } from 'kysely';
 import pg from 'pg';
-import type { Database, Interval } from '../../../src/postgres/tables.js';
+import type { Database, Interval } from '../../../src/postgres/registry/tables.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 
 type TypeFor<T> = T extends number

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { KeeperEvent } from '../../../src/core/model/events.js';
-import { backendSql, type Connection, transferVote } from '../../../src/postgres/vote-transfer.js';
+import { backendSql, type Connection, transferVote } from '../../../src/postgres/voting/vote-transfer.js';
 import { until } from '../../../src/testbed/until.js';
 import { bareVoter } from '../../support/bare-voter.js';
 import { StallingProxy } from '../../support/stalling-proxy.js';

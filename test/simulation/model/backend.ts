@@ -7,7 +7,7 @@ import type { Awaited, Command, SyncRow } from '../../../src/core/model/effects.
 import type { Answer } from '../../../src/core/model/events.js';
 import { openRequest } from '../../../src/core/model/plan.js';
 import { compareRegistry, holdNames, type Registry } from '../../../src/core/model/types.js';
-import { lockTimeoutMs } from '../../../src/postgres/voter-sessions.js';
+import { lockTimeoutMs } from '../../../src/postgres/voting/voter-sessions.js';
 import { commit, notifies, StatementFailure } from './committing.js';
 import { namesOf } from './configuration.js';
 import type { Host } from './host.js';
@@ -246,7 +246,7 @@ function withEpoch(
         ]
       : row.promotions;
   const { epoch, basis } = command;
-  // Adopt a newer cluster state that only a witness had, as src/postgres/write-epoch.ts does.
+  // Adopt a newer cluster state that only a witness had, as src/postgres/voting/write-epoch.ts does.
   const newer = compareRegistry(basis, row) > 0;
   const known = newer
     ? { version: Math.max(row.version, basis.version), voters: basis.voters, nodes: basis.nodes }

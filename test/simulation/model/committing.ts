@@ -38,7 +38,7 @@ export function* commit<T>(
 ): Generator<number | null, T> {
   const { server } = session;
   const { world } = server.around;
-  // As in src/postgres/voter-sessions.ts, two attempts fit into the deadline of the command.
+  // As in src/postgres/voting/voter-sessions.ts, two attempts fit into the deadline of the command.
   const until = world.now + Math.min(2000, leaseTtlMs / 3);
   for (; server.committing !== null || (isNotifying && isNotifierWaiting(server)); yield 5)
     if (world.now >= until) throw new StatementFailure('speaks', 'canceling statement due to lock timeout');

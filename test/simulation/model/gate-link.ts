@@ -1,5 +1,5 @@
 /**
- * The worker's session with the commit gate. This is the model of src/postgres/gate-link.ts. One order is
+ * The worker's session with the commit gate. This is the model of src/postgres/voting/gate-link.ts. One order is
  * under way at a time. It can be lost or late, and it can arrive after its worker has ended.
  */
 import type { GateOrder } from '../../../src/core/gate-time.js';

@@ -1,4 +1,4 @@
-/** One poll of a modelled server. This is the model of src/postgres/observation.ts and witness.ts. */
+/** One poll of a modelled server. This is the model of src/postgres/voting/observation.ts and witness.ts. */
 
 import type { Lsn } from '../../../src/core/formats/lsn.js';
 import { ballotOf } from '../../../src/core/history/ballot.js';

@@ -1,4 +1,4 @@
-/** How a worker promotes its server. This is the model of `promote` in src/postgres/commands.ts. */
+/** How a worker promotes its server. This is the model of `promote` in src/postgres/voting/commands.ts. */
 import type { Command } from '../../../src/core/model/effects.js';
 import type { Server } from './server.js';
 import { type Session, toItsEnd } from './session.js';

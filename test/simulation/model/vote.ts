@@ -1,5 +1,5 @@
 /**
- * Takes and frees a vote, statement by statement. This is the model of src/postgres/votes.ts and notices.ts.
+ * Takes and frees a vote, statement by statement. This is the model of src/postgres/voting/votes.ts and notices.ts.
  */
 import type { Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';

@@ -1,10 +1,10 @@
-/** A worker's sessions on the voters. This is the model of src/postgres/voter-sessions.ts. */
+/** A worker's sessions on the voters. This is the model of src/postgres/voting/voter-sessions.ts. */
 import type { Command, Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
 import { fencedStates, pollDeadlineMs, startupPolls } from '../../../src/core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../../src/ports.js';
-import { withMemory } from '../../../src/postgres/poll.js';
+import { withMemory } from '../../../src/postgres/voting/poll.js';
 import { changesElsewhere, sendApart } from '../mutations/late-statements.js';
 import { answerAtOnce, runCommand } from './backend.js';
 import { StatementFailure } from './committing.js';

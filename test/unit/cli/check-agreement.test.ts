@@ -4,7 +4,11 @@ import { test } from 'node:test';
 import type { Finding } from '../../../src/cli/cluster/finding.js';
 import { forecastOf } from '../../../src/cli/cluster/forecast.js';
 import { findingsOfAgreement, ownWorkerFindings } from '../../../src/cli/commands/check/agreement.js';
-import { nameThatShows, type ShownSettings, shownSettingsOf } from '../../../src/postgres/worker-settings.js';
+import {
+  nameThatShows,
+  type ShownSettings,
+  shownSettingsOf,
+} from '../../../src/postgres/voting/worker-settings.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, factsOfServer } from '../../support/cluster-polls.js';

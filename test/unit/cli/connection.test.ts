@@ -6,7 +6,7 @@ import { failureText } from '../../../src/cli/connection/failure-text.js';
 import { hostsOf } from '../../../src/cli/connection/session.js';
 import { sqlFailure } from '../../../src/cli/connection/sql-failure.js';
 import { CommandFailure } from '../../../src/cli/terminal/exit-codes.js';
-import { targetOf } from '../../../src/postgres/connect.js';
+import { targetOf } from '../../../src/postgres/client/connect.js';
 
 test("psql's flags become a conninfo", () => {
   assert.equal(conninfoOf({}), '');

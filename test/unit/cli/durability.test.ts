@@ -6,8 +6,8 @@ import { durabilityFindings } from '../../../src/cli/commands/check/durability.j
 import { outlookOf } from '../../../src/cli/commands/failover.js';
 import { statusOf } from '../../../src/cli/commands/status.js';
 import { holdNames } from '../../../src/core/model/types.js';
-import { type Durability, durabilityIn, noticeOf } from '../../../src/postgres/durability-notice.js';
-import { classifyFailure } from '../../../src/postgres/failure.js';
+import { classifyFailure } from '../../../src/postgres/client/failure.js';
+import { type Durability, durabilityIn, noticeOf } from '../../../src/postgres/reports/durability-notice.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, type NodeChanges } from '../../support/cluster-polls.js';

@@ -8,7 +8,7 @@ import { restartProblem } from '../../../src/cli/commands/restart/readiness.js';
 import { statusOf } from '../../../src/cli/commands/status.js';
 import { handoverTarget } from '../../../src/cli/daemon/handover-target.js';
 import { watchdogTimeMs } from '../../../src/cli/daemon/watchdog-time.js';
-import { type HostCondition, hostNoticeOf } from '../../../src/postgres/host-notices.js';
+import { type HostCondition, hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
 import { clusterOf, registry } from '../../support/cluster-polls.js';
 
 const shows = (condition: HostCondition, node: string) => ({

@@ -7,8 +7,8 @@ import type { Survey } from '../../../src/cli/commands/take-over/survey.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { replicasOf } from '../../../src/core/model/replicas.js';
 import type { Observation, Voter } from '../../../src/core/model/types.js';
-import type { FailureKind } from '../../../src/postgres/failure.js';
-import { takenOver } from '../../../src/postgres/take-over.js';
+import type { FailureKind } from '../../../src/postgres/client/failure.js';
+import { takenOver } from '../../../src/postgres/voting/take-over.js';
 import { clusterOf, gone, registry, voterOf } from '../../support/cluster-polls.js';
 
 const standby = answered(clusterOf().nodes[1]);

@@ -5,7 +5,7 @@ import type pg from 'pg';
 import { requestFailover } from '../../../src/cli/commands/failover.js';
 import { waitForVote } from '../../../src/cli/commands/nodes.js';
 import { untilFinished } from '../../../src/cli/commands/switchover/switchover.js';
-import { openClient } from '../../../src/postgres/connect.js';
+import { openClient } from '../../../src/postgres/client/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { start } from '../../support/command-line.js';
 import { type Answer, type Row, ScriptedServer } from '../../support/scripted-server.js';

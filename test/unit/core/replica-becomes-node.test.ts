@@ -7,7 +7,7 @@ import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { decideReplica } from '../../../src/core/roles/replica.js';
 import { decideStarting } from '../../../src/core/roles/starting.js';
-import { takenOver } from '../../../src/postgres/take-over.js';
+import { takenOver } from '../../../src/postgres/voting/take-over.js';
 import { defaultSettings, poll, rowOf } from '../../support/core-state.js';
 
 test('a replica that became a node polls its server again before it chooses a role', () => {

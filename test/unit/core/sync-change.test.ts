@@ -13,7 +13,7 @@ import type { SyncChange, Wish } from '../../../src/core/model/master-state.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { ingestSyncChange, isStuck, walkSyncChange } from '../../../src/core/replication/sync-change.js';
-import { lockTimeoutMs } from '../../../src/postgres/voter-sessions.js';
+import { lockTimeoutMs } from '../../../src/postgres/voting/voter-sessions.js';
 import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const sync = { wish: 'ANY 1 (n2, n3)', members: ['n2'], needed: 1, wished: 1 };

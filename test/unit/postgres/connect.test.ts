@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { openClient } from '../../../src/postgres/connect.js';
+import { openClient } from '../../../src/postgres/client/connect.js';
 import { ScriptedServer } from '../../support/scripted-server.js';
 import { skipLoudly } from '../../support/skip.js';
 

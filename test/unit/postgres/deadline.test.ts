@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
-import { onDeadline } from '../../../src/postgres/deadline.js';
+import { onDeadline } from '../../../src/postgres/client/deadline.js';
 
 test('an answer that arrived while the process was delayed is not late', async () => {
   const server = createServer().listen(0, '127.0.0.1');

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { isSignOfLife } from '../../../src/core/model/types.js';
-import { ConninfoError, classifyFailure, speaksProtocol } from '../../../src/postgres/failure.js';
-import { linkFailureOf } from '../../../src/postgres/link-failure.js';
+import { ConninfoError, classifyFailure, speaksProtocol } from '../../../src/postgres/client/failure.js';
+import { linkFailureOf } from '../../../src/postgres/voting/link-failure.js';
 
 /** An error in the form that Node.js gives it. */
 function systemError(code: string): Error {

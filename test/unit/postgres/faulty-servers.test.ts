@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { clientConfigOf, openClient } from '../../../src/postgres/connect.js';
-import { classifyFailure, type Failure, type FailureKind } from '../../../src/postgres/failure.js';
-import { migrateUp } from '../../../src/postgres/migrations.js';
-import { PostgresNotifications } from '../../../src/postgres/notifications.js';
-import { examineConsole } from '../../../src/postgres/pools.js';
+import { clientConfigOf, openClient } from '../../../src/postgres/client/connect.js';
+import { classifyFailure, type Failure, type FailureKind } from '../../../src/postgres/client/failure.js';
+import { migrateUp } from '../../../src/postgres/registry/migrations.js';
+import { examineConsole } from '../../../src/postgres/upkeep/pools.js';
+import { PostgresNotifications } from '../../../src/postgres/voting/notifications.js';
 import { until } from '../../../src/testbed/until.js';
 
 function message(type: string, body: string | Buffer = ''): Buffer {

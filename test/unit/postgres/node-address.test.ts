@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
 import { addressOf } from '../../../src/core/detection/suspicion.js';
-import { defaultSocketFolder, wholeConninfo } from '../../../src/postgres/node-address.js';
-import { type RegistryJson, registryOf } from '../../../src/postgres/observation.js';
+import { defaultSocketFolder, wholeConninfo } from '../../../src/postgres/client/node-address.js';
+import { type RegistryJson, registryOf } from '../../../src/postgres/voting/observation.js';
 
 afterEach(() => {
   for (const name of ['PGHOST', 'PGPORT', 'PGSERVICEFILE']) delete process.env[name];

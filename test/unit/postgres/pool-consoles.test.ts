@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { KeeperEvent } from '../../../src/core/model/events.js';
-import { examineConsole, PgBouncerPools } from '../../../src/postgres/pools.js';
+import { examineConsole, PgBouncerPools } from '../../../src/postgres/upkeep/pools.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Answer, ScriptedServer } from '../../support/scripted-server.js';
 

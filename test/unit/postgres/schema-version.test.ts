@@ -1,7 +1,7 @@
 /** Which versions of the SQL objects the program accepts, and how it reports a mismatch. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { judgeSchema } from '../../../src/postgres/schema-version.js';
+import { judgeSchema } from '../../../src/postgres/registry/schema-version.js';
 
 test('objects of another patch release are compatible', () => {
   assert.deepEqual(judgeSchema({ kind: 'migration', version: '0.2.7' }, '0.2.0'), {

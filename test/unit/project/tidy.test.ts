@@ -60,6 +60,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   core: 'formats model history links lease detection replication switchover own-server election roles .'.split(
     ' ',
   ),
+  postgres: 'client registry voting upkeep reports'.split(' '),
   cli: 'terminal connection cluster commands daemon .'.split(' '),
 };
 
@@ -77,7 +78,7 @@ test('imports go in one direction only', () => {
   }
 });
 
-test('the layers of the core and of the command line import downwards only', () => {
+test('the layers of a folder import downwards only', () => {
   for (const { path, imports } of source) {
     const order = layers[folderOf(path)];
     if (order === undefined) continue;

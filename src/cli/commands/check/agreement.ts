@@ -3,7 +3,7 @@ import { placeOf } from '../../../core/formats/conninfo.js';
 import type { Wish } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
 import { resolveWish } from '../../../core/replication/sync-plan.js';
-import type { ShownSettings } from '../../../postgres/worker-settings.js';
+import type { ShownSettings } from '../../../postgres/voting/worker-settings.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { parseConsoles } from '../../../settings/pgbouncer.js';
 import type { SettingName } from '../../../settings/settings.js';

@@ -1,7 +1,7 @@
 /** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
 
 import { keywordOf } from '../../../core/formats/conninfo.js';
-import { classifyFailure } from '../../../postgres/failure.js';
+import { classifyFailure } from '../../../postgres/client/failure.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
 import { diskFindings } from '../../cluster/disk-findings.js';

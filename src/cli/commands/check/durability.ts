@@ -1,6 +1,6 @@
 /** Checks that sync_mode and max_failover_lag agree on all nodes, and that they have an effect. Pure. */
 
-import type { Durability } from '../../../postgres/durability-notice.js';
+import type { Durability } from '../../../postgres/reports/durability-notice.js';
 import { formatBytes } from '../../../text/bytes.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { durabilityOf, strictWithoutSync, syncModeOf } from '../../cluster/durability.js';

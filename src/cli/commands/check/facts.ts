@@ -5,11 +5,15 @@
 
 import type pg from 'pg';
 import { keywordOf } from '../../../core/formats/conninfo.js';
-import { openClient, queryWithDeadline, targetOf } from '../../../postgres/connect.js';
-import { configuredStandbyNamesSql, fileSettingNameSql } from '../../../postgres/file-settings.js';
-import { lostSlot } from '../../../postgres/observation.js';
-import { pollThrough } from '../../../postgres/probe.js';
-import { type InstalledSchema, installedSchema, judgeSchema } from '../../../postgres/schema-version.js';
+import { openClient, queryWithDeadline, targetOf } from '../../../postgres/client/connect.js';
+import { configuredStandbyNamesSql, fileSettingNameSql } from '../../../postgres/client/file-settings.js';
+import {
+  type InstalledSchema,
+  installedSchema,
+  judgeSchema,
+} from '../../../postgres/registry/schema-version.js';
+import { lostSlot } from '../../../postgres/voting/observation.js';
+import { pollThrough } from '../../../postgres/voting/probe.js';
 import { messageOf } from '../../../text/error-text.js';
 import { programVersion } from '../../terminal/version.js';
 import { type ValueInForce, valuesInForceSql } from './drift.js';

@@ -3,7 +3,7 @@
  * switchover.
  */
 import { placeOf } from '../../../core/formats/conninfo.js';
-import { examineConsole } from '../../../postgres/pools.js';
+import { examineConsole } from '../../../postgres/upkeep/pools.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../../settings/pgbouncer.js';
 import { about, type Finding } from '../../cluster/finding.js';

@@ -3,7 +3,7 @@ import { isForeign } from '../../../core/history/foreign-server.js';
 import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import { pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { compareRegistry } from '../../../core/model/types.js';
-import type { Neighbours } from '../../../postgres/witness.js';
+import type { Neighbours } from '../../../postgres/voting/witness.js';
 import { answered, type ClusterPoll, workerStateOf } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { mixedQuorum } from '../../cluster/quorum.js';

@@ -2,8 +2,8 @@
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
-import { queryWithDeadline } from '../../../postgres/connect.js';
-import { classifyFailure } from '../../../postgres/failure.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { classifyFailure } from '../../../postgres/client/failure.js';
 import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
 import { about, type Finding } from '../../cluster/finding.js';
 import { openFor } from './facts.js';

@@ -1,7 +1,7 @@
 /** Checks the prerequisites of one server. Each finding comes with its fix. Pure. */
 
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
-import { judgeSchema } from '../../../postgres/schema-version.js';
+import { judgeSchema } from '../../../postgres/registry/schema-version.js';
 import { type Finding, finding } from '../../cluster/finding.js';
 import { counted } from '../../terminal/output.js';
 import { commitFindings } from './commits.js';

@@ -3,7 +3,7 @@
  * source and the target first. Old data is moved aside, and only after the copy is complete.
  */
 import { rmSync } from 'node:fs';
-import { targetOf } from '../../../postgres/connect.js';
+import { targetOf } from '../../../postgres/client/connect.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';

@@ -1,7 +1,7 @@
 /** `pgkeeper clone`: refuses a node name under which the copy would be mistaken for another server. */
 import type pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/connect.js';
+import { targetOf } from '../../../postgres/client/connect.js';
 import { withSession } from '../../connection/session.js';
 import { leadsHere } from '../../connection/this-host.js';
 import type { CommandFailure } from '../../terminal/exit-codes.js';

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { typedConninfo } from '../../../postgres/connection-parameters.js';
+import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
 import { nodeNameProblem } from '../../../settings/check.js';

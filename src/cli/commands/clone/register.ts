@@ -5,8 +5,8 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/connect.js';
-import { KeptSession } from '../../../postgres/kept-session.js';
+import { targetOf } from '../../../postgres/client/connect.js';
+import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { localConninfo, readDataDirectory } from '../../../process/data-directory.js';

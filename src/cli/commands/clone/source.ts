@@ -1,8 +1,8 @@
 /** `pgkeeper clone`: examines the source server for anything that would break the copy or the standby. */
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
-import { queryWithDeadline, targetOf, withClient } from '../../../postgres/connect.js';
-import { classifyFailure } from '../../../postgres/failure.js';
+import { queryWithDeadline, targetOf, withClient } from '../../../postgres/client/connect.js';
+import { classifyFailure } from '../../../postgres/client/failure.js';
 import { sizeOf } from '../../../process/copy/copy-source.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { withOwnPassword } from '../../connection/connection-options.js';

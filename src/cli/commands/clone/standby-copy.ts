@@ -2,8 +2,8 @@
 
 import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { withClient } from '../../../postgres/connect.js';
-import { shortRetryInterval } from '../../../postgres/observation.js';
+import { withClient } from '../../../postgres/client/connect.js';
+import { shortRetryInterval } from '../../../postgres/voting/observation.js';
 import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { type CopyOutcome, copyFrom } from '../../../process/copy/base-copy.js';

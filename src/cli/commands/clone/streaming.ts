@@ -2,8 +2,8 @@
  * `pgkeeper clone --register`: waits until the new standby streams. It first replays what was written during
  * the copy, however long that takes.
  */
-import { queryWithDeadline } from '../../../postgres/connect.js';
-import type { KeptSession } from '../../../postgres/kept-session.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import type { KeptSession } from '../../../postgres/client/kept-session.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { type Patience, whileItGetsOn } from '../../terminal/patience.js';

@@ -1,7 +1,7 @@
 /** Has every worker check new shared rules, and refuses them if one objects. */
 import { randomUUID } from 'node:crypto';
-import { storeTrial } from '../../../postgres/cluster-settings.js';
-import { removeRulesTrial, storeRules } from '../../../postgres/hba.js';
+import { storeTrial } from '../../../postgres/registry/cluster-settings.js';
+import { removeRulesTrial, storeRules } from '../../../postgres/registry/hba.js';
 import type { HbaVerdict } from '../../../settings/hba/report.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';

@@ -1,6 +1,6 @@
 /** `pgkeeper hba`: shows the client rules that all nodes share, or replaces them. */
 import { replicasOf } from '../../../core/model/replicas.js';
-import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/hba.js';
+import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/registry/hba.js';
 import { textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
 import { parseDuration } from '../../../text/duration.js';

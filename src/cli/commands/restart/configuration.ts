@@ -1,8 +1,8 @@
 /** Reads what a restart of one server would change, and what would keep that server from starting. */
 import type pg from 'pg';
-import { queryWithDeadline } from '../../../postgres/connect.js';
-import { fileSettingNameSql } from '../../../postgres/file-settings.js';
-import { mayRestartSql } from '../../../postgres/restart-request.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { fileSettingNameSql } from '../../../postgres/client/file-settings.js';
+import { mayRestartSql } from '../../../postgres/reports/restart-request.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { messageOf } from '../../../text/error-text.js';
 import { parseInteger } from '../../../text/setting-values.js';

@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../../postgres/connect.js';
-import { KeptSession } from '../../../postgres/kept-session.js';
-import { restartLockClass } from '../../../postgres/operator-lock.js';
-import { type RestartAnswer, readAnswer, sendRequest } from '../../../postgres/restart-request.js';
+import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { KeptSession } from '../../../postgres/client/kept-session.js';
+import { type RestartAnswer, readAnswer, sendRequest } from '../../../postgres/reports/restart-request.js';
+import { restartLockClass } from '../../../postgres/voting/operator-lock.js';
 import { type ClusterPoll, pollCluster } from '../../cluster/cluster-poll.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 

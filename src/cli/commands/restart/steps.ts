@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { pauseOf } from '../../../core/model/plan.js';
-import { queryWithDeadline } from '../../../postgres/connect.js';
-import { sendRequest } from '../../../postgres/restart-request.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { sqlFailure } from '../../connection/sql-failure.js';

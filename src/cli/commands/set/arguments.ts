@@ -1,5 +1,5 @@
 /** Turns the arguments of `pgkeeper set` into changes, and refuses what no server needs to be asked about. */
-import type { Changes } from '../../../postgres/cluster-settings.js';
+import type { Changes } from '../../../postgres/registry/cluster-settings.js';
 import { canonicalName, changeProblems } from '../../../settings/cluster/names.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 

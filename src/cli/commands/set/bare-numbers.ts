@@ -1,5 +1,5 @@
 /** Says what a number without a unit means, because PostgreSQL counts some settings in blocks of 8 kB. Pure. */
-import type { Changes, Parameter } from '../../../postgres/cluster-settings.js';
+import type { Changes, Parameter } from '../../../postgres/registry/cluster-settings.js';
 import { keeperPrefix } from '../../../settings/cluster/names.js';
 import { definitionOf } from '../../../settings/settings.js';
 import { withUnit } from '../../../text/setting-units.js';

@@ -7,7 +7,7 @@ import {
   readStoredSettings,
   storeChanges,
   storeTrial,
-} from '../../../postgres/cluster-settings.js';
+} from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';

@@ -1,10 +1,10 @@
 /** Asks every node what its worker has checked and applied, through the registered conninfos. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasFlushed } from '../../../core/model/types.js';
-import { readServerFile } from '../../../postgres/cluster-settings.js';
-import { classifyFailure } from '../../../postgres/failure.js';
-import { KeptSession } from '../../../postgres/kept-session.js';
-import { unavailableBy } from '../../../postgres/optional-objects.js';
+import { classifyFailure } from '../../../postgres/client/failure.js';
+import { KeptSession } from '../../../postgres/client/kept-session.js';
+import { unavailableBy } from '../../../postgres/client/optional-objects.js';
+import { readServerFile } from '../../../postgres/registry/cluster-settings.js';
 import { parseReport, reportFileName, type SetReport } from '../../../settings/cluster/report.js';
 import { type HbaReport, hbaReportFileName } from '../../../settings/hba/report.js';
 import {

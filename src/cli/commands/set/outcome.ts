@@ -1,5 +1,5 @@
 /** The state of each setting on each node, as `pgkeeper set` prints it. Pure. */
-import type { SettingRow } from '../../../postgres/cluster-settings.js';
+import type { SettingRow } from '../../../postgres/registry/cluster-settings.js';
 import { tableLines } from '../../terminal/output.js';
 import type { NodeAnswer } from './node-answers.js';
 

@@ -4,8 +4,8 @@
  * only while the others are a majority.
  */
 import { neededOf } from '../../../core/lease/lease.js';
-import { queryWithDeadline, withClient } from '../../../postgres/connect.js';
-import { isWorkerSessionSql } from '../../../postgres/worker-role.js';
+import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { isWorkerSessionSql } from '../../../postgres/client/worker-role.js';
 import {
   answered,
   type ClusterPoll,

@@ -1,6 +1,10 @@
 /** `pgkeeper set`: changes settings on every node, or lists what it has set. */
 import { replicasOf } from '../../../core/model/replicas.js';
-import { type Changes, readParameters, readStoredSettings } from '../../../postgres/cluster-settings.js';
+import {
+  type Changes,
+  readParameters,
+  readStoredSettings,
+} from '../../../postgres/registry/cluster-settings.js';
 import { parseDuration } from '../../../text/duration.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';

@@ -2,7 +2,7 @@
  * Splits a change of T or lease_ttl into safe steps. Nodes take a step at different moments, and all the while
  * every node's lease_ttl must stay shorter than every node's T. Pure.
  */
-import type { Changes } from '../../../postgres/cluster-settings.js';
+import type { Changes } from '../../../postgres/registry/cluster-settings.js';
 import type { Timing } from '../../../settings/cluster/report.js';
 
 export const leaseName = 'pg_keeper.lease_ttl';

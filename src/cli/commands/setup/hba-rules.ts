@@ -1,6 +1,6 @@
 /** The lines of pg_hba.conf that `init` writes and that `join` takes over from the master. */
 import type pg from 'pg';
-import { canReadHba, type HbaRule, readFileRules, readStoredRules } from '../../../postgres/hba.js';
+import { canReadHba, type HbaRule, readFileRules, readStoredRules } from '../../../postgres/registry/hba.js';
 import { textOfBytes } from '../../../process/raw-text.js';
 import { type Rule, ruleOfRow, ruleText, sharedRulesOf } from '../../../settings/hba/rules.js';
 import { type SharedRules, withoutSharedBlock, withSharedBlock } from '../../../settings/hba/shared-block.js';

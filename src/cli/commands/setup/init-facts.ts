@@ -1,6 +1,6 @@
 /** `pgkeeper init`: examines a running master, and finds the settings that it lacks. */
 import type pg from 'pg';
-import { type InstalledSchema, installedSchema } from '../../../postgres/schema-version.js';
+import { type InstalledSchema, installedSchema } from '../../../postgres/registry/schema-version.js';
 import type { SettingValues } from './options.js';
 import { workerRole } from './password.js';
 import { betterDefaults } from './server-settings.js';

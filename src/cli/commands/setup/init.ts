@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import { grantsFor } from '../../../postgres/grants.js';
-import { migrateUp } from '../../../postgres/migrations.js';
+import { grantsFor } from '../../../postgres/registry/grants.js';
+import { migrateUp } from '../../../postgres/registry/migrations.js';
 import { replaceFile } from '../../../process/configuration-change.js';
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';

@@ -6,7 +6,7 @@ import { replicationConninfo } from '../../../core/detection/replication-host.js
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { isLoopback } from '../../../core/formats/conninfo-rules.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
-import { targetOf } from '../../../postgres/connect.js';
+import { targetOf } from '../../../postgres/client/connect.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../../process/data-directory.js';

@@ -5,7 +5,7 @@ import { addressOf } from '../../../core/detection/suspicion.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { isManagedSlot } from '../../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
-import { withClient } from '../../../postgres/connect.js';
+import { withClient } from '../../../postgres/client/connect.js';
 import { applyDelayIn, applyDelaySetting } from '../../../process/apply-delay.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';

@@ -1,9 +1,13 @@
 /** `pgkeeper join`: logs in to the cluster, finds its master, and reads what the new node takes over. */
 import { isatty } from 'node:tty';
 import { isUri, keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/connect.js';
-import { passwordIn, resolveKeywords, typedConninfo } from '../../../postgres/connection-parameters.js';
-import { fileSettingNameSql } from '../../../postgres/file-settings.js';
+import { targetOf } from '../../../postgres/client/connect.js';
+import {
+  passwordIn,
+  resolveKeywords,
+  typedConninfo,
+} from '../../../postgres/client/connection-parameters.js';
+import { fileSettingNameSql } from '../../../postgres/client/file-settings.js';
 import { ConnectionFailure, connect, type Session, withSession } from '../../connection/session.js';
 import { refused } from '../clone/target.js';
 import { type MasterRules, readRules } from './hba-rules.js';

@@ -6,7 +6,7 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
 import { lchownSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { passwordFromFile } from '../../../postgres/passfile.js';
+import { passwordFromFile } from '../../../postgres/client/passfile.js';
 import { replaceFile } from '../../../process/configuration-change.js';
 import { textOf } from '../../../process/text-of.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';

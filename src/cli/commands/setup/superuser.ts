@@ -1,8 +1,8 @@
 /** Sessions of a superuser on the local server, for `init` and `uninstall`. */
 import type pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import { clientConfigOf } from '../../../postgres/connect.js';
-import type { MigrationOptions } from '../../../postgres/migrations.js';
+import { clientConfigOf } from '../../../postgres/client/connect.js';
+import type { MigrationOptions } from '../../../postgres/registry/migrations.js';
 import { type DataDirectory, localConninfo } from '../../../process/data-directory.js';
 import { ConnectionFailure, connect, connectTimeoutMs, type Session } from '../../connection/session.js';
 import { refused } from '../clone/target.js';

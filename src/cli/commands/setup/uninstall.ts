@@ -6,7 +6,7 @@
 import { rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { keywordOf } from '../../../core/formats/conninfo.js';
-import { disarmGate } from '../../../postgres/gate-link.js';
+import { disarmGate } from '../../../postgres/voting/gate-link.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import { dataPlaceOf } from '../../../process/data-directory.js';

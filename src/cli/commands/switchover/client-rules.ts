@@ -1,8 +1,8 @@
 /** Names the master's client rules whose clients the target of a switchover would refuse. */
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
-import { withClient } from '../../../postgres/connect.js';
-import { readFileRules, readMemberships } from '../../../postgres/hba.js';
+import { withClient } from '../../../postgres/client/connect.js';
+import { readFileRules, readMemberships } from '../../../postgres/registry/hba.js';
 import { rulesWithLostClients } from '../../../settings/hba/lost-clients.js';
 import type { Login, Surroundings } from '../../../settings/hba/matching.js';
 import { placeText, type Rule, ruleOfRow, ruleText } from '../../../settings/hba/rules.js';

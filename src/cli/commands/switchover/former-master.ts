@@ -1,7 +1,7 @@
 /** After a switchover, waits a limited time until the former master streams as a standby. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { queryWithDeadline, withClient } from '../../../postgres/connect.js';
-import { classifyFailure } from '../../../postgres/failure.js';
+import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { classifyFailure } from '../../../postgres/client/failure.js';
 import { messageOf } from '../../../text/error-text.js';
 import { failureText } from '../../connection/failure-text.js';
 

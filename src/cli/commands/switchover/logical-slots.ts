@@ -1,6 +1,6 @@
 /** Names the logical slots that a switchover would lose, and first gives unfinished copies time. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { queryWithDeadline } from '../../../postgres/connect.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { pollCluster } from '../../cluster/cluster-poll.js';
 import { pollLogical, type SlotRisk, slotRisks } from '../../cluster/logical-findings.js';
 import { answerBoundMs, type Session } from '../../connection/session.js';

@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { replicaNamed } from '../../../core/model/replicas.js';
-import { discardClient, openClient, queryWithDeadline } from '../../../postgres/connect.js';
-import { wholeConninfo } from '../../../postgres/node-address.js';
+import { discardClient, openClient, queryWithDeadline } from '../../../postgres/client/connect.js';
+import { wholeConninfo } from '../../../postgres/client/node-address.js';
 import { parseDuration } from '../../../text/duration.js';
 import { pollAsked, pollCluster } from '../../cluster/cluster-poll.js';
 import { onMaster } from '../../cluster/on-master.js';

@@ -3,7 +3,7 @@ import { streamsFrom } from '../../../core/detection/suspicion.js';
 import { formatLsn } from '../../../core/formats/lsn.js';
 import { compareWal, logEndOf } from '../../../core/history/ranking.js';
 import { isSignOfLife, type Observation } from '../../../core/model/types.js';
-import { linkFailureOf } from '../../../postgres/link-failure.js';
+import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
 import { answered, type NodePoll } from '../../cluster/cluster-poll.js';
 import { failureText } from '../../connection/failure-text.js';
 import { shellWord } from '../../terminal/command-advice.js';

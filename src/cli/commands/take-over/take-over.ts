@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { epochsOfTheLost } from '../../../core/election/freeze.js';
 import { holdNames } from '../../../core/model/types.js';
-import { requestPromotion, writeTakeOver } from '../../../postgres/take-over.js';
+import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-over.js';
 import { answered, isSameNode, pollAsked } from '../../cluster/cluster-poll.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';

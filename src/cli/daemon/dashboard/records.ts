@@ -1,8 +1,8 @@
 /** Reads the changes of master and the stored lag samples for the dashboard. */
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Change, type LagSample, type Listing, lagIntervals } from '../../../http/dashboard/data.js';
-import { type MasterChange, readHistory, reasonText } from '../../../postgres/history.js';
-import { readLagHistory } from '../../../postgres/lag-history.js';
+import { type MasterChange, readHistory, reasonText } from '../../../postgres/registry/history.js';
+import { readLagHistory } from '../../../postgres/upkeep/lag-history.js';
 import { type NodeAddress, readDeadlineMs, readFromAny } from '../any-node.js';
 
 const mostChanges = 10;

@@ -1,0 +1,249 @@
+/**
+ * From a libpq connection string to a connected `pg` client. `pg` reads conninfos, PG* variables and sslmode
+ * in its own way, so everything is resolved here and handed over explicitly.
+ */
+
+import type { Duplex } from 'node:stream';
+import pg from 'pg';
+import { isSocketHost } from '../../core/formats/conninfo-rules.js';
+import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
+import { onDeadline } from './deadline.js';
+import { ConnectionError, classifyFailure, isSilence, sqlStateOf } from './failure.js';
+import type { Target } from './node-address.js';
+import { type Encryption, ServerStream } from './server-stream.js';
+import { sessionSettingsSql, watchVersion } from './session-settings.js';
+
+export { ConninfoError } from './failure.js';
+
+export interface OpenOptions {
+  readonly applicationName: string;
+  readonly connectTimeoutMs: number;
+  /**
+   * How long a server that accepted the connection may take to get ready for queries, in ms. By default
+   * connectTimeoutMs covers both steps. A busy server has already started a backend by then, and reconnecting
+   * would add to its load.
+   */
+  readonly startupTimeoutMs?: number;
+  /**
+   * Opens a replication connection, as pg_basebackup and WAL receivers do. With 'database' it also accepts
+   * SQL without parameters. It counts against max_wal_senders, so it is available when clients have used up
+   * max_connections.
+   */
+  readonly replication?: true | 'database';
+  /** Ignores PGPASSWORD: the password must come from the conninfo or the password file. */
+  readonly ownPasswordOnly?: boolean;
+  /** The target is PgBouncer's admin console, which does not accept SQL. */
+  readonly adminConsole?: boolean;
+}
+
+/** The server that a conninfo names, or the first of several. Throws ConninfoError. */
+export function targetOf(conninfo: string): Target {
+  return targetIn(resolveKeywords(conninfo));
+}
+
+/**
+ * The server chooses the number of iterations. Each attempt occupies a thread of Node's small pool until it
+ * is done, even after a timeout, so there must be a limit. This many take about a second.
+ */
+const mostScramIterations = 2_000_000;
+
+function configFor(keywords: Keywords, options: OpenOptions, encryption: Encryption): pg.ClientConfig {
+  const target = targetIn(keywords);
+  const { connectTimeoutMs, startupTimeoutMs = connectTimeoutMs, replication } = options;
+  const acceptTimeoutMs = startupTimeoutMs > connectTimeoutMs ? connectTimeoutMs : null;
+  const password = (): string => {
+    // WAL receivers and pg_basebackup look their password up under this database name.
+    const found = passwordIn(keywords, replication === true ? 'replication' : undefined);
+    if (found !== undefined) return found;
+    throw new ConnectionError('auth', noPassword);
+  };
+  const config = {
+    host: target.host,
+    port: target.port,
+    user: target.user,
+    database: target.database,
+    password,
+    application_name: options.applicationName,
+    connectionTimeoutMillis: Math.max(1, Math.round(startupTimeoutMs)),
+    stream: () => new ServerStream({ keywords, target, encryption, acceptTimeoutMs }) as unknown as Duplex,
+    // The stream does the TLS. Without these two, `pg` would read PGSSLMODE and PGSSLNEGOTIATION.
+    ssl: false,
+    sslnegotiation: 'postgres' as const,
+    enableChannelBinding: keywords.get('channel_binding') === 'require',
+    scramMaxIterations: mostScramIterations,
+    // `pg` takes PGOPTIONS in place of an empty value.
+    options: keywords.get('options') || (process.env['PGOPTIONS'] ? ' ' : ''),
+    ...(replication === undefined ? {} : { replication: String(replication) }),
+  };
+  return config;
+}
+
+export const noPassword = 'the server asks for a password, and none was given';
+
+function streamOf(client: pg.Client): Duplex {
+  return client.connection.stream;
+}
+
+/** Closes the socket at once, without waiting for the other side, which may be hung. */
+export function discardClient(client: pg.Client): void {
+  client.on('error', () => undefined);
+  streamOf(client).destroy();
+}
+
+/**
+ * The stream turns an exception in `pg` into a failed connection. A worker takes its decisions inside the
+ * client's listeners, and an exception there is a defect of pgkeeper, which must still end the process.
+ */
+class Client extends pg.Client {
+  override emit(event: string | symbol, ...values: unknown[]): boolean {
+    try {
+      return super.emit(event, ...values);
+    } catch (error) {
+      process.nextTick(() => {
+        throw error;
+      });
+      return true;
+    }
+  }
+}
+
+interface Opened {
+  readonly client: pg.Client;
+  readonly config: pg.ClientConfig;
+}
+
+async function start(client: pg.Client, options: OpenOptions): Promise<void> {
+  client.on('error', () => undefined);
+  const major = watchVersion(client);
+  try {
+    await client.connect();
+    if (options.replication === true || options.adminConsole === true) return;
+    const deadlineMs = options.startupTimeoutMs ?? options.connectTimeoutMs;
+    await queryWithDeadline(client, sessionSettingsSql(major()), [], deadlineMs);
+  } catch (error) {
+    discardClient(client);
+    throw error;
+  }
+}
+
+function firstEncryption(keywords: Keywords): Encryption {
+  const sslmode = keywords.get('sslmode');
+  if (isSocketHost(targetIn(keywords).host) || sslmode === 'disable' || sslmode === 'allow') return 'none';
+  return sslmode === 'prefer' ? 'optional' : 'required';
+}
+
+/** With sslmode prefer or allow, libpq tries the other way after a failure of TLS or of authorization. */
+function secondEncryption(keywords: Keywords, triedTls: boolean, error: unknown): Encryption | null {
+  const sslmode = keywords.get('sslmode');
+  const isRejected = sqlStateOf(error).startsWith('28');
+  if (sslmode === 'allow') return isRejected && !isSocketHost(targetIn(keywords).host) ? 'required' : null;
+  if (sslmode !== 'prefer' || !triedTls) return null;
+  return isRejected || ['tls', 'local', 'cut'].includes(classifyFailure(error).kind) ? 'none' : null;
+}
+
+/** One error for both attempts: the one that says more about the server, with the text of the other. */
+function combined(first: unknown, second: unknown): unknown {
+  if (!(first instanceof Error && second instanceof Error) || first.message === second.message) return second;
+  if (isSilence(classifyFailure(second).kind)) return second;
+  const prefersFirst =
+    sqlStateOf(first) === '28P01' || (sqlStateOf(first) !== '' && sqlStateOf(second) === '');
+  const [main, other] = prefersFirst ? [first, second] : [second, first];
+  main.message += `; other attempt: ${other.message}`;
+  return main;
+}
+
+async function open(conninfo: string, options: OpenOptions): Promise<Opened> {
+  const keywords = resolveKeywords(conninfo, options.ownPasswordOnly === true ? ['PGPASSWORD'] : []);
+  const prepare = (encryption: Encryption): Opened => {
+    const config = configFor(keywords, options, encryption);
+    const client = new Client(config);
+    // PgBouncer refuses the startup parameter `options`, which `pg` fills from PGOPTIONS.
+    if (options.adminConsole === true)
+      Object.assign(Reflect.get(client, 'connectionParameters'), { options: '' });
+    return { client, config };
+  };
+  const first = prepare(firstEncryption(keywords));
+  try {
+    await start(first.client, options);
+    return first;
+  } catch (error) {
+    const { triedTls } = streamOf(first.client) as unknown as ServerStream;
+    const encryption = secondEncryption(keywords, triedTls, error);
+    if (encryption === null) throw error;
+    const second = prepare(encryption);
+    await start(second.client, options).catch((again: unknown) => {
+      throw combined(error, again);
+    });
+    return second;
+  }
+}
+
+/** Returns a connected client. Its later errors are never uncaught. A timeout closes its socket. */
+export async function openClient(conninfo: string, options: OpenOptions): Promise<pg.Client> {
+  return (await open(conninfo, options)).client;
+}
+
+/**
+ * For a library that makes its own client: the configuration with which a connection has just succeeded.
+ * `inspect` gets that connection and may refuse the server by throwing.
+ */
+export async function clientConfigOf(
+  conninfo: string,
+  options: OpenOptions,
+  inspect: (client: pg.Client) => Promise<void> = async () => undefined,
+): Promise<pg.ClientConfig> {
+  const { client, config } = await open(conninfo, options);
+  try {
+    await inspect(client);
+  } finally {
+    client.end().catch(() => undefined);
+  }
+  return config;
+}
+
+/** Runs a query with a client-side deadline. When the deadline passes, the socket is closed. */
+export async function queryWithDeadline(
+  client: pg.Client,
+  text: string,
+  values: readonly unknown[],
+  deadlineMs: number,
+): Promise<pg.QueryResult> {
+  let cancel = (): void => undefined;
+  const late = new Promise<never>((_, reject) => {
+    cancel = onDeadline(deadlineMs, () => {
+      discardClient(client);
+      reject(new Error(`timeout: no answer in ${Math.round(deadlineMs)} ms`));
+    });
+  });
+  // Without values the text may hold several statements.
+  const query = values.length === 0 ? client.query(text) : client.query(text, [...values]);
+  query.catch(() => undefined);
+  try {
+    return await Promise.race([query, late]);
+  } finally {
+    cancel();
+  }
+}
+
+/**
+ * The argument of a SET that ends a statement on the server, soon after the client's deadline has passed. A
+ * backend that waits for a lock does not notice a closed socket, so repeated reads would use up
+ * max_connections.
+ */
+export function backstopFor(deadlineMs: number): string {
+  return `statement_timeout = ${Math.ceil(deadlineMs) + 1000}`;
+}
+
+/** Runs `work` on a new connection. Always closes the connection afterwards, without waiting for that. */
+export async function withClient<T>(
+  conninfo: string,
+  options: OpenOptions,
+  work: (client: pg.Client) => Promise<T>,
+): Promise<T> {
+  const client = await openClient(conninfo, options);
+  try {
+    return await work(client);
+  } finally {
+    client.end().catch(() => undefined);
+  }
+}

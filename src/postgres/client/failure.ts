@@ -1,0 +1,159 @@
+/**
+ * Sorts socket errors and SQLSTATEs into the few kinds that the rest of the program tells apart. Messages
+ * carry no passwords.
+ */
+import { maskedMessageOf } from '../../text/error-text.js';
+
+export type FailureKind =
+  | 'refused'
+  | 'timeout'
+  | 'unreachable'
+  | 'cut'
+  | 'admin-shutdown'
+  | 'crash-shutdown'
+  | 'idle-timeout'
+  | 'starting-up'
+  | 'shutting-down'
+  | 'too-many-connections'
+  | 'auth'
+  | 'missing-database'
+  | 'read-only'
+  | 'lock-timeout'
+  | 'statement-timeout'
+  | 'privilege'
+  /** The server answered, but TLS could not be agreed or its certificate was not accepted. */
+  | 'tls'
+  /** Something answered that does not speak PostgreSQL's protocol. */
+  | 'protocol'
+  /** Raised on this side. It says nothing about the server. */
+  | 'local'
+  /** Any other error that a server reported. */
+  | 'other';
+
+export interface Failure {
+  readonly kind: FailureKind;
+  readonly message: string;
+}
+
+/** A failure whose kind is known where it is raised. */
+export class ConnectionError extends Error {
+  override readonly name = 'ConnectionError';
+  readonly kind: FailureKind;
+
+  constructor(kind: FailureKind, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+export function protocolError(what: string): ConnectionError {
+  return new ConnectionError(
+    'protocol',
+    `the other side does not speak PostgreSQL's protocol: it sent ${what}`,
+  );
+}
+
+/** A conninfo, service or PG* variable that is invalid, or asks for something that pgkeeper cannot do. */
+export class ConninfoError extends Error {
+  override readonly name = 'ConninfoError';
+}
+
+const bySqlState: Readonly<Record<string, FailureKind>> = {
+  '57P02': 'crash-shutdown',
+  '57P05': 'idle-timeout',
+  '53300': 'too-many-connections',
+  '3D000': 'missing-database',
+  '25006': 'read-only',
+  '55P03': 'lock-timeout',
+  '57014': 'statement-timeout',
+  '42501': 'privilege',
+};
+
+const bySocketCode: Readonly<Record<string, FailureKind>> = {
+  ECONNREFUSED: 'refused',
+  ENOENT: 'refused',
+  ETIMEDOUT: 'timeout',
+  EHOSTUNREACH: 'unreachable',
+  ENETUNREACH: 'unreachable',
+  EHOSTDOWN: 'unreachable',
+  ENOTFOUND: 'unreachable',
+  EAI_AGAIN: 'unreachable',
+  ECONNRESET: 'cut',
+  EPIPE: 'cut',
+};
+
+/**
+ * Only the text of 57P03 tells a shutdown from a startup, so in other languages both are `starting-up`. Both
+ * are signs of life, and the core also knows a shutdown by the 57P01 that ended its session.
+ */
+function cannotConnectNow(message: string): FailureKind {
+  return /shutting down/.test(message) ? 'shutting-down' : 'starting-up';
+}
+
+/**
+ * 57P01 has two causes. A requested shutdown raises it in ProcessInterrupts. A backend whose postmaster has
+ * crashed raises it while it waits for its client. The routine's name tells them apart in any language.
+ */
+function adminShutdown(routine: string): FailureKind {
+  return routine === '' || routine === 'ProcessInterrupts' ? 'admin-shutdown' : 'cut';
+}
+
+function fieldOf(error: unknown, name: string): string {
+  const value: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, name) : undefined;
+  return typeof value === 'string' ? value : '';
+}
+
+/** '' unless a server reported the error. No class of SQLSTATEs begins with E, as EPIPE does. */
+export function sqlStateOf(error: unknown): string {
+  const code = fieldOf(error, 'code');
+  return /^(?!E)[0-9A-Z]{5}$/.test(code) ? code : '';
+}
+
+function kindOfServerError(sqlState: string, message: string, routine: string): FailureKind {
+  if (sqlState === '57P03') return cannotConnectNow(message);
+  if (sqlState === '57P01') return adminShutdown(routine);
+  return sqlState.startsWith('28') ? 'auth' : (bySqlState[sqlState] ?? 'other');
+}
+
+/** The texts that are matched here are those of `pg` and pgkeeper, which are never translated. */
+function kindOfClientError(error: unknown, message: string): FailureKind {
+  if (error instanceof ConnectionError) return error.kind;
+  // An error about a file has a path: its ENOENT is not that of a server's socket.
+  if (error instanceof ConninfoError || fieldOf(error, 'path') !== '') return 'local';
+  const known = bySocketCode[fieldOf(error, 'code')];
+  if (known !== undefined) return known;
+  // The local kernel reports a prohibited route, a filter or an interface that is down.
+  if (fieldOf(error, 'syscall') !== '') return 'unreachable';
+  if (/timeout|timed out/i.test(message)) return 'timeout';
+  if (/terminated|ended|closed|not queryable/i.test(message)) return 'cut';
+  return /^SASL/.test(message) ? 'auth' : 'local';
+}
+
+/** The statement needed a lock, and the server's shared lock table had no room for it. */
+export function isLockTableFull(error: unknown): boolean {
+  return sqlStateOf(error) === '53200' && fieldOf(error, 'routine').includes('Lock');
+}
+
+export function classifyFailure(error: unknown): Failure {
+  if (error instanceof AggregateError && error.errors.length > 0) return classifyFailure(error.errors[0]);
+  const message = maskedMessageOf(error) || fieldOf(error, 'code');
+  const sqlState = sqlStateOf(error);
+  if (sqlState === '') return { kind: kindOfClientError(error, message), message };
+  const routine = fieldOf(error, 'routine');
+  const kind = kindOfServerError(sqlState, message, routine);
+  if (!isLockTableFull(error)) return { kind, message };
+  const advice = 'find the session that holds the locks in pg_locks, or raise max_locks_per_transaction';
+  return { kind, message: `the server's lock table is full; ${advice} (${message})` };
+}
+
+const silent: ReadonlySet<FailureKind> = new Set<FailureKind>(['refused', 'timeout', 'unreachable', 'cut']);
+
+/** True if nothing answered at that address, so the server may be down. */
+export function isSilence(kind: FailureKind): boolean {
+  return silent.has(kind);
+}
+
+/** True if the failure came from a running PostgreSQL server. */
+export function speaksProtocol(kind: FailureKind): boolean {
+  return !silent.has(kind) && kind !== 'local' && kind !== 'protocol';
+}

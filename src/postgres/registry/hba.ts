@@ -1,0 +1,154 @@
+/** The SQL of `pgkeeper hba`: its table, and what a server knows about its pg_hba.conf and its clients. */
+import type pg from 'pg';
+import { isWorkerSql } from '../client/worker-role.js';
+import { ask, timeSql } from './cluster-settings.js';
+
+export type Stage = 'current' | 'trial';
+
+export interface StoredRules {
+  readonly rules: Buffer;
+  /** ISO 8601 in UTC with microseconds, so that times compare as text. */
+  readonly setAt: string;
+  readonly setBy: string;
+}
+
+/** False with the objects of an older release, or without the grants. Asking logs no error in the server. */
+export async function canReadHba(client: pg.Client): Promise<boolean> {
+  const sql = `select from pg_class c join pg_namespace n on n.oid = c.relnamespace
+    where n.nspname = 'pgkeeper' and c.relname = 'hba'
+      and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')`;
+  return (await ask(client, sql)).length === 1;
+}
+
+export async function readStoredRules(client: pg.Client, stage: Stage): Promise<StoredRules | null> {
+  const sql = `select rules, ${timeSql('set_at')} as "setAt", set_by as "setBy" from pgkeeper.hba where stage = $1`;
+  return (await ask<StoredRules>(client, sql, [stage]))[0] ?? null;
+}
+
+/** Returns the time of the change. */
+export async function storeRules(client: pg.Client, stage: Stage, rules: Buffer): Promise<string> {
+  const sql = `insert into pgkeeper.hba (stage, rules, set_at, set_by) values ($1, $2, now(), session_user)
+    on conflict (stage) do update set rules = excluded.rules, set_at = excluded.set_at, set_by = excluded.set_by
+    returning ${timeSql('set_at')} as at`;
+  return ((await ask<{ at: string }>(client, sql, [stage, rules]))[0] as { at: string }).at;
+}
+
+export async function removeRulesTrial(client: pg.Client): Promise<void> {
+  await ask(client, "delete from pgkeeper.hba where stage = 'trial'");
+}
+
+export interface HbaVersion {
+  /** Changes with every write of the table. Null if the table is empty. */
+  readonly rows: string | null;
+  /** Changes with every reload. */
+  readonly loadedAt: string;
+  /** On a standby, the commit time of the last replayed transaction, or '' if there is none. */
+  readonly replayedUntil: string | null;
+}
+
+/** Cheap enough for every poll, because it leaves out the rules. */
+export async function readHbaVersion(client: pg.Client): Promise<HbaVersion> {
+  const sql = `select (select string_agg(concat_ws(' ', stage, xmin, set_at), ' ' order by stage) from pgkeeper.hba) as rows,
+    pg_conf_load_time()::text as "loadedAt",
+    case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
+  return (await ask<HbaVersion>(client, sql))[0] as HbaVersion;
+}
+
+/** A row of pg_hba_file_rules. */
+export interface HbaRule {
+  readonly type: string;
+  readonly database: readonly string[];
+  readonly user_name: readonly string[];
+  readonly address: string | null;
+  readonly netmask: string | null;
+  readonly auth_method: string;
+  readonly options: readonly string[] | null;
+}
+
+export interface HbaPlace {
+  /** Null for pg_hba.conf itself, or else the path of a file that it includes. */
+  readonly included: string | null;
+  readonly line: number;
+}
+
+export interface HbaFileRules {
+  /** The rules that can match, in their order. */
+  readonly rules: readonly (HbaRule & HbaPlace)[];
+  /** The lines because of which the server would not load the file. */
+  readonly errors: readonly (HbaPlace & { readonly error: string })[];
+}
+
+/** Reads the file as it is on the disk now. The server may not have loaded it yet. */
+export async function readFileRules(client: pg.Client): Promise<HbaFileRules> {
+  // The column file_name exists since PostgreSQL 16.
+  const sql = `select type, database, user_name, address, netmask, auth_method, options, error, line_number as line,
+    nullif(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) as included from pg_hba_file_rules r`;
+  const rows = await ask<HbaRule & HbaPlace & { error: string | null }>(client, sql);
+  return {
+    rules: rows.filter(({ type, error }) => type !== null && error === null),
+    errors: rows
+      .filter(({ type }) => type === null)
+      .map(({ included, line, error }) => ({ included, line, error: error ?? 'the line is not valid' })),
+  };
+}
+
+/** For each role that may log in and is a member of others, the names of those. */
+export async function readMemberships(client: pg.Client): Promise<ReadonlyMap<string, readonly string[]>> {
+  // pg_has_role would count a superuser as a member of every role, which pg_hba.conf does not.
+  const sql = `with recursive up(member, roleid) as (
+      select m.member, m.roleid from pg_auth_members m join pg_roles r on r.oid = m.member where r.rolcanlogin
+      union select up.member, m.roleid from up join pg_auth_members m on m.member = up.roleid)
+    select pg_get_userbyid(member) as name, array_agg(pg_get_userbyid(roleid)::text) as groups from up group by member`;
+  const rows = await ask<{ name: string; groups: string[] }>(client, sql);
+  return new Map(rows.map(({ name, groups }) => [name, groups]));
+}
+
+export interface ConnectedClient {
+  readonly user: string;
+  /** Null for physical replication. */
+  readonly database: string | null;
+  /** Null for a Unix socket. */
+  readonly address: string | null;
+  readonly hasTls: boolean;
+  /** A worker, or the WAL receiver of a node or a replica. */
+  readonly isOfCluster: boolean;
+}
+
+export interface HbaServer {
+  readonly major: number;
+  readonly hbaFile: string;
+  readonly hasTls: boolean;
+  readonly oauthValidators: string | null;
+  readonly primaryConninfo: string;
+  /** The role and the database of this session. */
+  readonly user: string;
+  readonly database: string;
+  /** dblink lets other roles connect only to a server that asks for their password. */
+  readonly linksWithoutPassword: boolean;
+  /** The superuser that initdb made. */
+  readonly firstSuperuser: string;
+  /** The nodes and the replicas. */
+  readonly members: readonly { name: string; conninfo: string; replicationHost: string | null }[];
+  readonly clients: readonly ConnectedClient[];
+}
+
+const serverSql = `with members as (
+    select name::text, conninfo from pgkeeper.node_info union all select name::text, conninfo from pgkeeper.replica_info)
+  select current_setting('server_version_num')::int / 10000 as major, current_setting('hba_file') as "hbaFile",
+    current_setting('ssl')::boolean as "hasTls", current_setting('oauth_validator_libraries', true) as "oauthValidators",
+    current_setting('primary_conninfo') as "primaryConninfo", session_user as user, current_database() as database,
+    exists (select from pg_proc p where p.proname = 'dblink_connect_u' and has_function_privilege(p.oid, 'execute'))
+      as "linksWithoutPassword",
+    pg_get_userbyid(10) as "firstSuperuser",
+    (select coalesce(json_agg(json_build_object('name', m.name, 'conninfo', m.conninfo, 'replicationHost', h.host)), '[]')
+      from members m left join pgkeeper.replication_hosts h on h.name = m.name) as members,
+    (select coalesce(jsonb_agg(distinct jsonb_build_object('user', a.usename, 'database', a.datname,
+        'address', host(a.client_addr), 'hasTls', coalesce(s.ssl, false),
+        'isOfCluster', a.pid = pg_backend_pid() or (a.application_name ~ '^(pgkw? |pgkeeper (T=|upkeep))' and ${isWorkerSql})
+          or (a.backend_type = 'walsender' and a.datname is null and a.application_name in (select name from members)))), '[]')
+      from pg_stat_activity a left join pg_stat_ssl s using (pid)
+      where a.backend_type in ('client backend', 'walsender') and a.usename is not null) as clients`;
+
+export async function readHbaServer(client: pg.Client): Promise<HbaServer> {
+  return (await ask<HbaServer>(client, serverSql))[0] as HbaServer;
+}

@@ -1,0 +1,209 @@
+/**
+ * Installs and removes the registry with node-pg-migrate, which needs no files on the server.
+ * scripts/make-migrations.mjs generates the migrations. The alternative is CREATE EXTENSION, and a database
+ * can use only one of the two.
+ */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import pg from 'pg';
+import { sessionSettingsSql, watchVersion } from '../client/session-settings.js';
+import { type InstalledSchema, installedSchema } from './schema-version.js';
+
+export type MigrationOutcome =
+  | { readonly kind: 'done'; readonly migrations: readonly string[] }
+  | { readonly kind: 'nothing-to-do' }
+  | { readonly kind: 'refused'; readonly reason: string; readonly mend: string };
+
+export interface MigrationOptions {
+  /** How to connect to the master. The caller sets any timeouts in it. */
+  readonly connection: pg.ClientConfig;
+  /** Wraps the connection attempt, so that the caller can make it as another user of the system. */
+  readonly connecting?: (connect: () => Promise<unknown>) => Promise<unknown>;
+  /** How long to wait for a concurrent run. Default 30000. */
+  readonly lockTimeoutMs?: number;
+  /** How long one statement may take. Default 60000. */
+  readonly statementTimeoutMs?: number;
+  /** Where the migrations are. Default: those of this package. */
+  readonly folder?: string;
+  /** Receives one line per step. By default nothing is logged. */
+  readonly log?: (line: string) => void;
+}
+
+/**
+ * node-pg-migrate records its migrations in a separate schema. That record must outlive the objects while
+ * they are removed. Also, the schema pgkeeper must have the same objects with either way of installing.
+ */
+const bookSchema = 'pgkeeper_migrations';
+const bookTable = 'migrations';
+
+/**
+ * The advisory lock that allows one run at a time in a database. node-pg-migrate's own key is not used,
+ * because every program that uses the library shares it.
+ */
+const runKey = 7_054_131_970_431;
+
+export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> {
+  return onMaster(options, async (client, installed) => {
+    if (installed.kind === 'extension') {
+      return refused(
+        'the objects belong to the extension pg_keeper',
+        'to upgrade them: ALTER EXTENSION pg_keeper UPDATE;',
+      );
+    }
+    if (installed.kind === 'foreign')
+      return refused(installed.detail, 'rename or drop that schema, or use another database');
+    if (installed.kind === 'missing') await dropBook(client);
+    if (installed.kind === 'migration' && !(await hasBook(client))) {
+      return refused(
+        `the objects exist, but the record of their migrations (schema ${bookSchema}) is missing`,
+        'restore that schema from the same backup as the objects',
+      );
+    }
+    return runFiles(client, 'up', options);
+  });
+}
+
+/** `confirm` receives the registered nodes, the master first. It throws to keep the registry. */
+export function migrateDown(
+  options: MigrationOptions,
+  confirm: (nodes: readonly string[]) => Promise<void> = async () => undefined,
+): Promise<MigrationOutcome> {
+  return onMaster(options, async (client, installed) => {
+    if (installed.kind === 'extension') {
+      return refused(
+        'the objects belong to the extension pg_keeper',
+        'to remove them: DROP EXTENSION pg_keeper;',
+      );
+    }
+    if (installed.kind === 'foreign')
+      return refused(installed.detail, 'remove that schema by hand if it is not needed');
+    if (installed.kind === 'missing') {
+      await dropBook(client);
+      return { kind: 'nothing-to-do' };
+    }
+    if (!(await hasBook(client))) {
+      return refused(
+        `the objects exist, but the record of their migrations (schema ${bookSchema}) is missing`,
+        'to remove them anyway: DROP SCHEMA pgkeeper CASCADE;',
+      );
+    }
+    const nodes = await client.query<{ name: string }>(
+      'select name from pgkeeper.node_info order by is_master desc, seqno',
+    );
+    await confirm(nodes.rows.map(({ name }) => name));
+    const outcome = await runFiles(client, 'down', options);
+    await dropBook(client);
+    return outcome;
+  });
+}
+
+function refused(reason: string, mend: string): MigrationOutcome {
+  return { kind: 'refused', reason, mend };
+}
+
+/** Connects, checks that the server is a master, and locks out other runs. Always disconnects. */
+async function onMaster(
+  options: MigrationOptions,
+  run: (client: pg.Client, installed: InstalledSchema) => Promise<MigrationOutcome>,
+): Promise<MigrationOutcome> {
+  const client = new pg.Client({ application_name: 'pgkeeper migrate', ...options.connection });
+  // A connection that breaks between statements is reported by the next statement.
+  client.on('error', () => undefined);
+  const major = watchVersion(client);
+  try {
+    await (options.connecting?.(() => client.connect()) ?? client.connect());
+    await client.query(sessionSettingsSql(major()));
+    // Ignore the role's search_path, bound every statement, and do not wait for standbys, which may be down.
+    await client.query(`set search_path = public; set synchronous_commit = local; set check_function_bodies = off;
+      set statement_timeout = ${milliseconds(options.statementTimeoutMs ?? 60_000)}`);
+    const { rows } = await client.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
+    if (rows[0]?.standby !== false) {
+      return refused(
+        'this server is a standby',
+        'run it on the master; the objects reach the standbys by replication',
+      );
+    }
+    if (!(await takeTurn(client, options.lockTimeoutMs ?? 30_000))) {
+      return refused('another migration is running on this database', 'wait for it to end, then try again');
+    }
+    const installed = await installedSchema(
+      async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
+    );
+    return await run(client, installed);
+  } finally {
+    await client.end().catch(() => undefined);
+  }
+}
+
+function milliseconds(value: number): number {
+  return Math.max(1, Math.ceil(value));
+}
+
+/** Takes a session-level lock, which is released with the connection however the run ends. */
+async function takeTurn(client: pg.Client, timeoutMs: number): Promise<boolean> {
+  try {
+    await client.query(`set lock_timeout = ${milliseconds(timeoutMs)}`);
+    await client.query('select pg_advisory_lock($1)', [runKey]);
+    return true;
+  } catch (error) {
+    if ((error as { readonly code?: unknown }).code === '55P03') return false;
+    throw error;
+  }
+}
+
+async function hasBook(client: pg.Client): Promise<boolean> {
+  const { rows } = await client.query<{ known: boolean }>('select to_regclass($1) is not null as known', [
+    `${bookSchema}.${bookTable}`,
+  ]);
+  return rows[0]?.known === true;
+}
+
+/**
+ * Drops the record of migrations. This is also needed after DROP SCHEMA pgkeeper CASCADE, or a restore
+ * without that schema. The record would otherwise claim that the objects exist.
+ */
+async function dropBook(client: pg.Client): Promise<void> {
+  await client.query(`drop table if exists ${bookSchema}.${bookTable}; drop schema if exists ${bookSchema}`);
+}
+
+async function runFiles(
+  client: pg.Client,
+  direction: 'up' | 'down',
+  options: MigrationOptions,
+): Promise<MigrationOutcome> {
+  const log = options.log ?? (() => undefined);
+  // Loaded here, because every other command would pay for it at its start.
+  const { runner } = await import('node-pg-migrate');
+  const run = await runner({
+    dbClient: client,
+    dir: options.folder ?? migrationsFolder(),
+    direction,
+    count: Number.POSITIVE_INFINITY,
+    migrationsSchema: bookSchema,
+    migrationsTable: bookTable,
+    createMigrationsSchema: true,
+    singleTransaction: true,
+    noLock: true, // runKey is held instead
+    logger: { info: log, warn: log, error: log },
+  });
+  return run.length === 0
+    ? { kind: 'nothing-to-do' }
+    : { kind: 'done', migrations: run.map(({ name }) => name) };
+}
+
+/**
+ * Finds `migrations/` in this package: two levels up from src, three from build/src, one from a bundle in
+ * dist. The folder must be beside a package.json, so that no unrelated migrations are run.
+ */
+export function migrationsFolder(start: string = dirname(fileURLToPath(import.meta.url))): string {
+  let folder = start;
+  for (let level = 0; level < 5; level += 1) {
+    const candidate = join(folder, 'migrations');
+    if (existsSync(candidate) && existsSync(join(folder, 'package.json'))) return candidate;
+    folder = dirname(folder);
+  }
+  throw new Error(
+    `the folder "migrations" of the pgkeeper package was not found above ${start}; reinstall the package`,
+  );
+}

@@ -1,0 +1,43 @@
+/**
+ * Shows one fact on some servers, as the application_name of a session on each. That needs no write, and it
+ * works while the local server is down.
+ */
+import { queryWithDeadline } from '../client/connect.js';
+import { KeptSession } from '../client/kept-session.js';
+
+const deadlineMs = 3000;
+
+export class NoticeSessions {
+  readonly #conninfos: () => readonly string[];
+  /** By conninfo. */
+  readonly #sessions = new Map<string, KeptSession>();
+  readonly #busy = new Set<KeptSession>();
+  #notice: string | null = null;
+
+  constructor(conninfos: () => readonly string[]) {
+    this.#conninfos = conninfos;
+  }
+
+  /** Call it regularly: it opens lost sessions again. Null ends all sessions. Never rejects. */
+  async show(notice: string | null): Promise<void> {
+    if (notice !== this.#notice) {
+      for (const session of this.#sessions.values()) session.end();
+      this.#sessions.clear();
+      this.#notice = notice;
+    }
+    if (notice !== null) await Promise.all(this.#conninfos().map((one) => this.#keepOpen(one, notice)));
+  }
+
+  async #keepOpen(conninfo: string, notice: string): Promise<void> {
+    const session = this.#sessions.get(conninfo) ?? new KeptSession(notice);
+    this.#sessions.set(conninfo, session);
+    if (this.#busy.has(session)) return;
+    this.#busy.add(session);
+    await session
+      .run(conninfo, deadlineMs, (client) => queryWithDeadline(client, 'select', [], deadlineMs))
+      .catch(() => undefined);
+    this.#busy.delete(session);
+    // The notice ended while the session was being opened.
+    if (this.#sessions.get(conninfo) !== session) session.end();
+  }
+}

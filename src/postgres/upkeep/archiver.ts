@@ -1,0 +1,72 @@
+/** Queries about WAL archiving: how far a master has got, and how the local server is set up. */
+import type pg from 'pg';
+import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
+import { queryWithDeadline } from '../client/connect.js';
+
+const timelineSql = `('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int`;
+
+async function rowOf<Row>(client: pg.Client, sql: string, deadlineMs: number): Promise<Row> {
+  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows[0] as Row;
+}
+
+export interface MasterPosition {
+  readonly archives: boolean;
+  readonly timeline: number;
+  readonly flushed: Lsn;
+}
+
+/** Throws on a standby. */
+export async function masterPosition(client: pg.Client, deadlineMs: number): Promise<MasterPosition> {
+  const sql = `select current_setting('archive_mode') <> 'off' as archives, ${timelineSql} as timeline,
+    pg_current_wal_flush_lsn()::text as flushed`;
+  const row = await rowOf<{ archives: boolean; timeline: number; flushed: string }>(client, sql, deadlineMs);
+  return { ...row, flushed: parseLsn(row.flushed) };
+}
+
+/** The oldest segment that waits to be archived, or null. This reads a whole directory. */
+export async function oldestPendingSegment(client: pg.Client, deadlineMs: number): Promise<string | null> {
+  const sql = `select left(min(name collate "C"), 24) as name from pg_ls_archive_statusdir()
+    where name ~ '^[0-9A-F]{24}[.]ready$'`;
+  return (await rowOf<{ name: string | null }>(client, sql, deadlineMs)).name;
+}
+
+export interface LocalArchiver {
+  readonly mode: 'off' | 'on' | 'always';
+  readonly command: string;
+  readonly library: string;
+  readonly segmentBytes: number;
+  readonly systemIdentifier: string;
+  readonly inRecovery: boolean;
+  /** The timeline that the server writes or receives. Null on a standby that does not stream. */
+  readonly timeline: number | null;
+  /** The registered master. */
+  readonly master: { readonly name: string; readonly conninfo: string } | null;
+}
+
+export function localArchiver(client: pg.Client, deadlineMs: number): Promise<LocalArchiver> {
+  const sql = `select current_setting('archive_mode') as mode,
+      current_setting('archive_command') as command,
+      coalesce(current_setting('archive_library', true), '') as library,
+      pg_size_bytes(current_setting('wal_segment_size'))::int as "segmentBytes",
+      (select system_identifier::text from pg_control_system()) as "systemIdentifier",
+      pg_is_in_recovery() as "inRecovery",
+      case when pg_is_in_recovery() then (select received_tli from pg_stat_wal_receiver where status = 'streaming')
+        else ${timelineSql} end as timeline,
+      (select json_build_object('name', name, 'conninfo', conninfo) from pgkeeper.node_info
+        where is_master limit 1) as master`;
+  return rowOf(client, sql, deadlineMs);
+}
+
+/** Whether `node` streams from this server, and whether its worker has a session here. */
+export async function presenceOf(
+  client: pg.Client,
+  node: string,
+  deadlineMs: number,
+): Promise<{ readonly streams: boolean; readonly hasWorker: boolean }> {
+  const sql = `select
+    exists (select from pg_stat_replication where application_name = $1 and state = 'streaming') as streams,
+    exists (select from pg_stat_activity
+      where starts_with(application_name, 'pgk ') and split_part(application_name, ' ', 3) = $1) as "hasWorker"`;
+  const { rows } = await queryWithDeadline(client, sql, [node], deadlineMs);
+  return rows[0] as { streams: boolean; hasWorker: boolean };
+}

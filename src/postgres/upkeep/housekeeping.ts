@@ -1,0 +1,58 @@
+/**
+ * A worker's housekeeping on the local server. It detects configuration reloads, reads the version of the
+ * installed objects, and deletes old events. It has its own session, so that no vote waits for it. A failure
+ * has no effect.
+ */
+import type pg from 'pg';
+import { queryWithDeadline } from '../client/connect.js';
+import { type InstalledSchema, installedSchema } from '../registry/schema-version.js';
+
+export interface Upkeep {
+  /** pg_conf_load_time(), as text. */
+  readonly confLoadedAt: string;
+  /** null = could not be read. */
+  readonly schema: InstalledSchema | null;
+  readonly deletedEvents: number;
+}
+
+/** Few enough to be deleted within milliseconds, whatever the disk does. */
+export const eventBatch = 500;
+
+/** Reads only the first rows, so the cost does not grow with the size of the table. */
+const deleteSql = `delete from pgkeeper.events e using (
+    select f.id, f.at from (select id, at from pgkeeper.events order by id limit ${eventBatch}) f
+    where f.at < clock_timestamp() - $1::double precision * interval '1 millisecond' offset 0) old
+  where e.id = old.id`;
+
+/**
+ * Deletes at most one batch of events older than `retentionMs`, or none if that is null. `name` becomes the
+ * session's application_name.
+ */
+export async function runUpkeep(
+  client: pg.Client,
+  retentionMs: number | null,
+  name: string,
+  deadlineMs: number,
+): Promise<Upkeep> {
+  const sql = `select pg_conf_load_time()::text as at, set_config('application_name', $1, false)`;
+  const asked = await queryWithDeadline(client, sql, [name], deadlineMs);
+  const schema = await installedSchema(
+    async (sql) => (await queryWithDeadline(client, sql, [], deadlineMs)).rows as Record<string, unknown>[],
+  ).catch(() => null);
+  return {
+    confLoadedAt: String((asked.rows[0] as { at?: unknown } | undefined)?.at),
+    schema,
+    deletedEvents: retentionMs === null ? 0 : await deleteOld(client, retentionMs, deadlineMs).catch(() => 0),
+  };
+}
+
+/** Settings for a housekeeping write: it does not wait for standbys, and waits at most 100 ms for a lock. */
+export function upkeepLimitsSql(deadlineMs: number): string {
+  return `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${deadlineMs}`;
+}
+
+async function deleteOld(client: pg.Client, retentionMs: number, deadlineMs: number): Promise<number> {
+  await queryWithDeadline(client, upkeepLimitsSql(deadlineMs), [], deadlineMs);
+  const deleted = await queryWithDeadline(client, deleteSql, [retentionMs], deadlineMs);
+  return deleted.rowCount ?? 0;
+}

@@ -1,0 +1,237 @@
+/**
+ * Sends PAUSE and RESUME to the PgBouncer admin consoles, and reports each outcome as one event. A console
+ * accepts only its own commands, one at a time. PAUSE outlives the session that sent it. So a PgBouncer whose
+ * state is uncertain counts as paused, and is resumed.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
+import { placeOf } from '../../core/formats/conninfo.js';
+import type { Emit, Pools } from '../../ports.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import { discardClient, noPassword, openClient, queryWithDeadline } from '../client/connect.js';
+
+const connectBoundMs = 2000;
+/** A healthy PgBouncer answers every command except PAUSE at once. */
+const commandBoundMs = 2000;
+const retryMs = 250;
+const givenUpAfterMs = 600_000;
+/** One message for both cases: a pause by an operator looks the same as one by a worker that has died. */
+const pausedAlready = 'it is paused already; RESUME it first';
+
+/**
+ * A PgBouncer that does not answer is reported after `toldAfterMs`, and then retried every `askedEveryMs`.
+ */
+export interface Patience {
+  readonly toldAfterMs: number;
+  readonly askedEveryMs: number;
+}
+
+export interface PoolsOptions {
+  readonly nodeName: string;
+  readonly consoles: () => readonly string[];
+  readonly patience?: Patience;
+}
+
+export class PgBouncerPools implements Pools {
+  readonly #options: PoolsOptions;
+  readonly #emit: Emit;
+  readonly #patience: Patience;
+  /** The consoles that this worker paused. They are resumed even if the settings no longer list them. */
+  #paused: readonly string[] = [];
+  /** A later PAUSE or RESUME ends the attempts of an earlier one. */
+  #turn = 0;
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(options: PoolsOptions, emit: Emit) {
+    this.#options = options;
+    this.#emit = emit;
+    this.#patience = options.patience ?? { toldAfterMs: 10_000, askedEveryMs: 5000 };
+  }
+
+  pause(deadlineMs: number): void {
+    this.#turn += 1;
+    const turn = this.#turn;
+    this.#last = this.#last.then(() => this.#pause(deadlineMs, turn));
+  }
+
+  resume(): void {
+    this.#turn += 1;
+    const turn = this.#turn;
+    this.#last = this.#last.then(() => this.#resume(turn));
+  }
+
+  /**
+   * Pauses all PgBouncers or none. It first resumes any that this worker left paused, so a pause that is
+   * found afterwards is somebody else's.
+   */
+  async #pause(deadlineMs: number, turn: number): Promise<void> {
+    const consoles = this.#options.consoles();
+    const left = await this.#resumeAll(this.#paused, 0, turn);
+    let problems = consoles.flatMap((conninfo) => left.get(conninfo) ?? []).filter(isProblem);
+    if (problems.length === 0)
+      problems = (await Promise.all(consoles.map((conninfo) => examineConsole(conninfo, this.#name)))).filter(
+        (problem) => problem !== null,
+      );
+    if (problems.length === 0) {
+      const outcomes = await Promise.all(consoles.map((conninfo) => this.#pauseOne(conninfo, deadlineMs)));
+      problems = outcomes.flatMap(({ problem }) => problem ?? []);
+      const ours = consoles.filter((_, place) => outcomes[place]?.mayBePaused === true);
+      this.#paused = [...this.#paused, ...ours];
+      if (problems.length > 0) await this.#resumeAll(ours, this.#patience.toldAfterMs / 2, turn);
+    }
+    this.#emit({ kind: 'pools-paused', ok: problems.length === 0, detail: problems.join('; ') });
+  }
+
+  async #pauseOne(
+    conninfo: string,
+    deadlineMs: number,
+  ): Promise<{ readonly problem: string | null; readonly mayBePaused: boolean }> {
+    try {
+      await this.#command(conninfo, 'PAUSE', deadlineMs);
+      return { problem: null, mayBePaused: true };
+    } catch (error) {
+      const text = maskedMessageOf(error);
+      const foreign = /already/i.test(text);
+      const why = foreign
+        ? pausedAlready
+        : /^timeout/.test(text)
+          ? `PAUSE was not done after ${deadlineMs} ms: a client has a transaction open, or pool_mode is session; ${text}`
+          : text;
+      return { problem: `PgBouncer ${placeOf(conninfo)}: ${why}`, mayBePaused: !foreign };
+    }
+  }
+
+  async #resume(turn: number): Promise<void> {
+    const consoles = [...new Set([...this.#options.consoles(), ...this.#paused])];
+    const found = await this.#resumeAll(consoles, this.#patience.toldAfterMs, turn);
+    const outcomes = [...found.values()];
+    const problems = outcomes.filter(isProblem);
+    this.#emit({
+      kind: 'pools-resumed',
+      ok: problems.length === 0,
+      detail: problems.join('; '),
+      resumed: outcomes.filter((outcome) => outcome === true).length,
+      named: consoles.length,
+    });
+  }
+
+  /** A PgBouncer that does not answer still counts as paused, and is retried in the background. */
+  async #resumeAll(
+    consoles: readonly string[],
+    boundMs: number,
+    turn: number,
+  ): Promise<ReadonlyMap<string, boolean | string>> {
+    const found = new Map(
+      await Promise.all(
+        consoles.map(async (conninfo) => [conninfo, await this.#resumeWithin(conninfo, boundMs)] as const),
+      ),
+    );
+    const silent = consoles.filter((conninfo) => isProblem(found.get(conninfo)));
+    this.#paused = [...this.#paused.filter((conninfo) => !found.has(conninfo)), ...silent];
+    for (const conninfo of silent) void this.#askOn(conninfo, turn);
+    return found;
+  }
+
+  async #askOn(conninfo: string, turn: number): Promise<void> {
+    const until = performance.now() + givenUpAfterMs;
+    while (performance.now() < until) {
+      await delay(this.#patience.askedEveryMs, undefined, { ref: false });
+      if (this.#turn !== turn) return;
+      const outcome = await this.#resumeWithin(conninfo, 0);
+      if (isProblem(outcome)) continue;
+      this.#paused = this.#paused.filter((other) => other !== conninfo);
+      this.#emit({ kind: 'pools-resumed', ok: true, detail: '', resumed: Number(outcome), named: 1 });
+      return;
+    }
+  }
+
+  /** Returns whether PgBouncer was paused, or an error text. Tries at least once. */
+  async #resumeWithin(conninfo: string, boundMs: number): Promise<boolean | string> {
+    const until = performance.now() + boundMs;
+    for (;;) {
+      try {
+        // PgBouncer's configuration may have been changed to point to the new master.
+        await this.#command(conninfo, 'RELOAD', commandBoundMs).catch(() => undefined);
+        await this.#command(conninfo, 'RESUME', commandBoundMs);
+        return true;
+      } catch (error) {
+        const text = consoleText(error);
+        if (/not paused/i.test(text)) return false;
+        if (performance.now() >= until) return `PgBouncer ${placeOf(conninfo)}: ${text}`;
+      }
+      await delay(retryMs);
+    }
+  }
+
+  async #command(conninfo: string, command: string, deadlineMs: number): Promise<void> {
+    const client = await openConsole(conninfo, this.#name);
+    try {
+      await queryWithDeadline(client, command, [], deadlineMs);
+    } finally {
+      discardClient(client);
+    }
+  }
+
+  get #name(): string {
+    return `pgkeeper ${this.#options.nodeName}`;
+  }
+}
+
+function isProblem(outcome: boolean | string | undefined): outcome is string {
+  return typeof outcome === 'string';
+}
+
+function openConsole(conninfo: string, applicationName: string): Promise<pg.Client> {
+  return openClient(conninfo, { applicationName, connectTimeoutMs: connectBoundMs, adminConsole: true });
+}
+
+/** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
+export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
+  const place = `PgBouncer ${placeOf(conninfo)}`;
+  let client: pg.Client | null = null;
+  try {
+    client = await openConsole(conninfo, applicationName);
+    const { rows } = await queryWithDeadline(client, 'SHOW VERSION', [], commandBoundMs);
+    if (!JSON.stringify(rows).includes('PgBouncer')) return `${place}: that is not PgBouncer`;
+    if (!(await mayCommand(client))) return `${place}: the user is not among its admin_users`;
+    return (await isPaused(client)) ? `${place}: ${pausedAlready}` : null;
+  } catch (error) {
+    return `${place}: ${consoleText(error)}`;
+  } finally {
+    if (client !== null) discardClient(client);
+  }
+}
+
+/** Says where the password of a console belongs, if none was given. */
+function consoleText(error: unknown): string {
+  const text = maskedMessageOf(error);
+  return text.startsWith(noPassword)
+    ? 'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as'
+    : text;
+}
+
+/**
+ * Tests for admin rights by setting a parameter that does not exist. Only a user without those rights gets
+ * the "admin access" error.
+ */
+async function mayCommand(client: pg.Client): Promise<boolean> {
+  try {
+    await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandBoundMs);
+  } catch (error) {
+    return !/admin access/i.test(maskedMessageOf(error));
+  }
+  return true;
+}
+
+/** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
+async function isPaused(client: pg.Client): Promise<boolean> {
+  try {
+    const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandBoundMs);
+    return (rows as { key: string; value: string }[]).some(
+      ({ key, value }) => key !== 'active' && value === 'yes',
+    );
+  } catch (error) {
+    if (/invalid command/i.test(maskedMessageOf(error))) return false;
+    throw error;
+  }
+}

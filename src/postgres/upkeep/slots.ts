@@ -1,0 +1,218 @@
+/**
+ * Polls pgkeeper's replication slots on the local server, and applies the plan of
+ * core/replication/slot-plan.ts. This is part of the upkeep and must not delay anything else. So every
+ * statement is short and has a deadline, and failures are only reported.
+ */
+import type pg from 'pg';
+import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
+import { slotPrefix } from '../../core/formats/slot-names.js';
+import {
+  type OwnSlotPoll,
+  planSlots,
+  type SlotAction,
+  type SlotNode,
+  type SlotPoll,
+  takesPart,
+} from '../../core/replication/slot-plan.js';
+import { messageOf } from '../../text/error-text.js';
+import { queryWithDeadline } from '../client/connect.js';
+import type { KeptSession } from '../client/kept-session.js';
+import { wholeConninfo } from '../client/node-address.js';
+import { lostSlot } from '../voting/observation.js';
+import { usesLogicalSlotsSql } from './logical-slots.js';
+
+export interface SlotReport {
+  readonly done: readonly SlotAction[];
+  /** Messages for the log. */
+  readonly failures: readonly string[];
+  /** This server or its master has logical slots, or is set up for them. */
+  readonly usesLogical?: boolean;
+}
+
+const pollSql = `
+select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
+  to_regclass('pgkeeper.node_info') is not null as installed, ${usesLogicalSlotsSql} as uses_logical,
+  current_setting('primary_slot_name') as streams_by, current_setting('primary_conninfo') as follows,
+  exists (select from pg_stat_wal_receiver
+    where status = 'streaming' and coalesce(slot_name, '') = current_setting('primary_slot_name')) as receives,
+  (select json_agg(json_build_object('name', slot_name, 'active', active, 'lost', ${lostSlot},
+      'holdsRows', xmin is not null, 'restart', restart_lsn::text))
+    from pg_replication_slots
+    where slot_type = 'physical' and not temporary and starts_with(slot_name::text, '${slotPrefix}')) as slots,
+  (select json_agg(json_build_object('name', application_name, 'flush', flush_lsn::text))
+    from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams
+from pg_control_checkpoint() c`;
+
+interface PollRow {
+  readonly in_recovery: boolean;
+  readonly redo: string;
+  readonly installed: boolean;
+  readonly uses_logical: boolean;
+  readonly streams_by: string;
+  readonly follows: string;
+  readonly receives: boolean;
+  readonly slots:
+    | readonly { name: string; active: boolean; lost: boolean; holdsRows: boolean; restart: string | null }[]
+    | null;
+  readonly streams: readonly { name: string; flush: string }[] | null;
+}
+
+interface NodeRow {
+  readonly name: string;
+  readonly conninfo: string;
+  readonly is_master: boolean;
+}
+
+/**
+ * `client` is the upkeep's session on the local server. `toMaster` is a standby's session on the master.
+ * Throws if the local server cannot be polled, and has then changed nothing.
+ */
+export async function reconcileSlots(
+  client: pg.Client,
+  toMaster: KeptSession,
+  node: SlotNode,
+  deadlineMs: number,
+): Promise<SlotReport> {
+  const row = await pollRow(client, deadlineMs);
+  const nodes = row.installed ? await registeredNodes(client, deadlineMs) : [];
+  const own: OwnSlotPoll = {
+    ...slotPollOf(row),
+    nodes: nodes.map(({ name }) => name),
+    replicas: row.installed ? await registeredReplicas(client, deadlineMs) : [],
+    master: nodes.find(({ is_master }) => is_master)?.name ?? null,
+    redo: parseLsn(row.redo),
+    streamsBy: row.streams_by,
+    receives: row.receives,
+  };
+  const failures: string[] = [];
+  const master = nodes.find(({ name, is_master }) => is_master && name !== node.name);
+  let poll: SlotPoll | null = null;
+  if (!own.inRecovery) toMaster.end();
+  else if (takesPart(own.nodes, node) && master !== undefined)
+    poll = await slotsOf(toMaster, wholeConninfo(master.conninfo), deadlineMs).catch((error: unknown) => {
+      failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
+      return null;
+    });
+  const done: SlotAction[] = [];
+  for (const action of planSlots(own, poll, node)) {
+    try {
+      if (await perform(client, action, row, deadlineMs)) done.push(action);
+    } catch (error) {
+      const { code } = error as { readonly code?: string };
+      // A standby has started to use the slot since the poll.
+      if (code === '55006') continue;
+      failures.push(`could not apply a slot change (${describeAction(action)}): ${messageOf(error)}`);
+      // The server did not answer, so the session is unusable.
+      if (code === undefined) break;
+    }
+  }
+  return { done, failures, usesLogical: own.usesLogical === true || poll?.usesLogical === true };
+}
+
+/** For a log. */
+export function describeAction(action: SlotAction): string {
+  switch (action.kind) {
+    case 'make':
+      return `slot ${action.slot}: created`;
+    case 'remake':
+      return `slot ${action.slot}: recreated, because it ${action.since === 'lost' ? 'was lost (it held more WAL than max_slot_wal_keep_size)' : 'kept an xmin from when this server was master'}`;
+    case 'drop':
+      return `slot ${action.slot}: dropped`;
+    case 'advance':
+      return `slot ${action.slot}: advanced to ${formatLsn(action.to)}`;
+    case 'stream-by':
+      return action.slot === '' ? 'streaming without a slot' : `streaming through slot ${action.slot}`;
+  }
+}
+
+async function pollRow(client: pg.Client, deadlineMs: number): Promise<PollRow> {
+  const [row] = (await queryWithDeadline(client, pollSql, [], deadlineMs)).rows as PollRow[];
+  if (row === undefined) throw new Error('the query for replication slots returned no row');
+  return row;
+}
+
+async function registeredNodes(client: pg.Client, deadlineMs: number): Promise<readonly NodeRow[]> {
+  const sql = 'select name, conninfo, is_master from pgkeeper.node_info order by seqno';
+  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows as NodeRow[];
+}
+
+/** Reads the cluster state, because the objects of 0.2.0 have no replica_info. */
+async function registeredReplicas(client: pg.Client, deadlineMs: number): Promise<readonly string[]> {
+  const sql = `select jsonb_path_query(nodes, '$[*].replicas[*].name') as name from pgkeeper.cluster_state`;
+  const { rows } = await queryWithDeadline(client, sql, [], deadlineMs);
+  return (rows as { readonly name: string }[]).map(({ name }) => name);
+}
+
+function slotPollOf(row: PollRow): SlotPoll {
+  return {
+    inRecovery: row.in_recovery,
+    usesLogical: row.uses_logical,
+    slots: (row.slots ?? []).map((slot) => ({
+      ...slot,
+      restart: slot.restart === null ? null : parseLsn(slot.restart),
+    })),
+    streams: new Map((row.streams ?? []).map(({ name, flush }) => [name, parseLsn(flush)])),
+  };
+}
+
+function slotsOf(session: KeptSession, conninfo: string, deadlineMs: number): Promise<SlotPoll> {
+  return session.run(conninfo, deadlineMs, async (client) => slotPollOf(await pollRow(client, deadlineMs)));
+}
+
+/** Returns false if the action was skipped, because the server has changed since the poll. */
+async function perform(
+  client: pg.Client,
+  action: SlotAction,
+  seen: PollRow,
+  deadlineMs: number,
+): Promise<boolean> {
+  const run = (sql: string, values: readonly unknown[] = []) =>
+    queryWithDeadline(client, sql, values, deadlineMs);
+  const slot = client.escapeLiteral(action.slot);
+  const make = `select pg_create_physical_replication_slot(${slot}, true)`;
+  const drop = `select pg_drop_replication_slot(${slot})`;
+  switch (action.kind) {
+    case 'make':
+      await run(make);
+      return true;
+    case 'remake':
+      await run(`${drop}; ${make}`);
+      return true;
+    case 'drop':
+      await run(drop);
+      return true;
+    case 'advance':
+      await run('select pg_replication_slot_advance($1, $2::text::pg_lsn)', [
+        action.slot,
+        formatLsn(action.to),
+      ]);
+      return true;
+    case 'stream-by':
+      return streamBy(client, action.slot, seen, deadlineMs);
+  }
+}
+
+/**
+ * Does nothing if an election has re-pointed the server since the poll. That election has chosen the slot.
+ */
+async function streamBy(
+  client: pg.Client,
+  slot: string,
+  seen: PollRow,
+  deadlineMs: number,
+): Promise<boolean> {
+  const same = `select pg_is_in_recovery() = $1 and current_setting('primary_conninfo') = $2
+    and current_setting('primary_slot_name') = $3 as same`;
+  const values = [seen.in_recovery, seen.follows, seen.streams_by];
+  const [now] = (await queryWithDeadline(client, same, values, deadlineMs)).rows as { same: boolean }[];
+  if (now?.same !== true) return false;
+  // ALTER SYSTEM cannot run in a transaction block, so it is a separate statement.
+  await queryWithDeadline(
+    client,
+    `alter system set primary_slot_name = ${client.escapeLiteral(slot)}`,
+    [],
+    deadlineMs,
+  );
+  await queryWithDeadline(client, 'select pg_reload_conf()', [], deadlineMs);
+  return true;
+}

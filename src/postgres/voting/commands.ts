@@ -1,0 +1,244 @@
+/**
+ * Runs each command on the session that holds, or may take, a server's vote. A command that needs a master or
+ * a standby checks the server's role again just before it acts. An error that is thrown here ends the
+ * session (voter-sessions.ts).
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { changeDeadlineMs } from '../../core/links/turn.js';
+import type { Command } from '../../core/model/effects.js';
+import type { Answer } from '../../core/model/events.js';
+import { holdNames } from '../../core/model/types.js';
+import { isCommandSessionSql, isWorkerSessionSql } from '../client/worker-role.js';
+import { activitySql } from './activity.js';
+import { proveHold } from './hold-proof.js';
+import { unlessLockTableIsFull } from './lock-table.js';
+import { shortRetryInterval } from './observation.js';
+import { isOperatorsLock, resumeLockClass } from './operator-lock.js';
+import { endPause, writeRequest } from './planned-work.js';
+import { observe, observeWitness } from './poll.js';
+import { findWal, isFailoverRequest, readFailoverRequest, readWish } from './questions.js';
+import { report, writeFlags, writeSync, writeVoters } from './registry-writes.js';
+import { CommandError, noRight, type SessionContext } from './session-context.js';
+import { release, renew, tryVote } from './votes.js';
+import { waitFor } from './waiting.js';
+import { keepOnWitness } from './witness.js';
+import { writeEpoch } from './write-epoch.js';
+
+const done: Answer = { kind: 'done' };
+
+export async function runCommand(
+  session: SessionContext,
+  command: Command,
+  deadlineMs: number,
+): Promise<Answer> {
+  switch (command.kind) {
+    case 'observe':
+      return unlessLockTableIsFull(session, async () => {
+        if (command.wait !== undefined) await waitFor(session, command.wait);
+        return observe(session);
+      });
+    case 'renew':
+      return renew(session);
+    case 'try-vote':
+      return tryVote(session, command.nodes);
+    case 'release':
+      return release(session, command);
+    case 'follow':
+      return follow(session, command.conninfo, command.slots ?? null);
+    case 'reset-retry':
+      await alterSystem(session, 'wal_retrieve_retry_interval', null);
+      return reload(session);
+    case 'clear-fence':
+      return clearFence(session);
+    case 'set-names':
+      return setNames(session, command.names, Math.min(deadlineMs, changeDeadlineMs));
+    case 'end-sessions':
+      await endSessions(session);
+      return done;
+    case 'resume-replay':
+      return resumeReplay(session);
+    case 'promote':
+      return promote(session, command);
+    case 'prove-hold':
+      return proveHold(session, Math.min(deadlineMs, changeDeadlineMs));
+    case 'write-epoch':
+      return writeEpoch(session, command);
+    case 'write-sync':
+      return writeSync(session, command.sync, command.canWait);
+    case 'write-voters':
+      return writeVoters(session, command.voters);
+    case 'write-witness':
+      return writeWitness(session, command);
+    case 'write-flags':
+      return writeFlags(session, command.nextMaster, command.syncNames);
+    case 'write-request':
+      return writeRequest(session, command);
+    case 'end-pause':
+      return endPause(session);
+    case 'find-wal':
+      return findWal(session, command.from);
+    case 'read-wish':
+      return unlessLockTableIsFull(session, () => readWish(session));
+    case 'read-failover-request':
+      return readFailoverRequest(session);
+    case 'report':
+      return (session.report ?? report)(session, command.events, command.state);
+  }
+}
+
+async function writeWitness(
+  session: SessionContext,
+  command: Extract<Command, { kind: 'write-witness' }>,
+): Promise<Answer> {
+  const { witness } = session;
+  if (witness === null)
+    throw new CommandError('speaks', 'cannot write a witness record: that server is a node');
+  await keepOnWitness(session, witness, command);
+  return observeWitness(session, witness);
+}
+
+async function alterSystem(session: SessionContext, name: string, value: string | null): Promise<void> {
+  const { client } = session;
+  await client.query(
+    value === null
+      ? `alter system reset ${name}`
+      : `alter system set ${name} = ${client.escapeLiteral(value)}`,
+  );
+}
+
+async function reload(session: SessionContext): Promise<Answer> {
+  await session.client.query('select pg_reload_conf()');
+  return done;
+}
+
+/** Throws unless pg_is_in_recovery() equals `wanted`. Returns primary_slot_name. */
+async function requireRecovery(session: SessionContext, wanted: boolean): Promise<string> {
+  const { rows } = await session.client.query<{ recovering: boolean; slot: string }>(
+    `select pg_is_in_recovery() as recovering, current_setting('primary_slot_name') as slot`,
+  );
+  if (rows[0]?.recovering !== wanted) {
+    throw new CommandError(
+      'speaks',
+      wanted ? 'the server is no longer in recovery' : 'the server is in recovery',
+    );
+  }
+  return rows[0].slot;
+}
+
+/** `slots` are the slots of the new upstream server. Null means that there is no server to stream from. */
+async function follow(
+  session: SessionContext,
+  conninfo: string,
+  slots: readonly string[] | null,
+): Promise<Answer> {
+  const slot = await requireRecovery(session, true);
+  await alterSystem(session, 'primary_conninfo', conninfo);
+  // Slots are not replicated, so the new upstream server may lack the one that this standby uses.
+  if (slots !== null && slot !== '' && !slots.includes(slot))
+    await alterSystem(session, 'primary_slot_name', '');
+  await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);
+  return reload(session);
+}
+
+/**
+ * The server knows pg_keeper.fenced only from its configuration file. If the role may not reset it, the
+ * setting stays and the node is rejoined instead.
+ */
+async function clearFence(session: SessionContext): Promise<Answer> {
+  try {
+    await alterSystem(session, 'pg_keeper.fenced', null);
+  } catch (error) {
+    const code = (error as { code?: string }).code;
+    if (code !== noRight && code !== '42704') throw error;
+    return done;
+  }
+  return reload(session);
+}
+
+/**
+ * Returns when this session shows the new synchronous_standby_names. That does not prove that other processes
+ * use it (hold-proof.ts).
+ */
+async function setNames(session: SessionContext, names: string | null, deadlineMs: number): Promise<Answer> {
+  const { client } = session;
+  await alterSystem(session, 'synchronous_standby_names', names);
+  await reload(session);
+  if (names === null) return done;
+  const until = performance.now() + deadlineMs / 2;
+  for (;;) {
+    const { rows } = await client.query<{ shown: string }>(
+      `select current_setting('synchronous_standby_names') as shown`,
+    );
+    if (rows[0]?.shown === names) {
+      if (names !== holdNames && names !== '') await promptStandbys(session);
+      return done;
+    }
+    if (performance.now() > until)
+      return {
+        kind: 'busy',
+        detail:
+          'synchronous_standby_names did not take effect: the configuration files have an error, or it is set on the command line',
+      };
+    await delay(2);
+  }
+}
+
+/**
+ * A WAL sender releases waiting commits only when its standby replies, and a standby that has all WAL stays
+ * silent. So a master commits a message, which makes the standbys reply under the new setting. An error is
+ * ignored, because the next WAL of any kind has the same effect.
+ */
+async function promptStandbys({ client }: SessionContext): Promise<void> {
+  await client
+    .query(`select pg_logical_emit_message(true, 'pgkeeper', 'release') where not pg_is_in_recovery()`)
+    .catch(() => undefined);
+}
+
+const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
+
+/**
+ * Terminates client sessions. It spares the workers' sessions, and an operator's session that requested the
+ * failover or resume. It spares idle sessions on a standby, because they do not block replay and they survive
+ * the promotion. It also spares pgkeeper's commands there: their statements are short, and they would report
+ * the standby as unreachable while an operator asks why an election is blocked. Only a superuser can terminate a superuser's session.
+ */
+async function endSessions(session: SessionContext): Promise<void> {
+  await session.client.query(`with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity a
+    where backend_type = 'client backend' and pid <> pg_backend_pid() and not ${isWorkerSessionSql}
+      and not (pg_is_in_recovery() and (state is not distinct from 'idle' or ${isCommandSessionSql}))
+      and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = usesysid
+        and (me.rolsuper or not theirs.rolsuper))
+      and not exists (select from pg_locks l where l.pid = a.pid and (${isFailoverRequest} or ${isResume}))`);
+}
+
+async function resumeReplay(session: SessionContext): Promise<Answer> {
+  await requireRecovery(session, true);
+  await session.client.query('select pg_wal_replay_resume()');
+  await endSessions(session);
+  return done;
+}
+
+/** Steps of 2 ms. Recovery usually ends within that time. */
+const promotionSteps = 50;
+
+/**
+ * Promotes the server. The startup process notices the request only after its pause between two attempts to
+ * stream, so that pause is shortened. This is not done earlier, because each attempt starts a process and the
+ * election needs the CPU.
+ *
+ * pg_promote() comes before the reload. Otherwise the reload would start another attempt to stream, and the
+ * promotion would wait for it. Both are in one statement, which continues if this worker dies. It returns as
+ * soon as the server is writable.
+ */
+async function promote(
+  session: SessionContext,
+  { conninfo, names }: Extract<Command, { kind: 'promote' }>,
+): Promise<Answer> {
+  await requireRecovery(session, true);
+  if (names !== null) await alterSystem(session, 'synchronous_standby_names', names);
+  await alterSystem(session, 'primary_conninfo', conninfo);
+  await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);
+  await session.client.query(`select pg_promote(false), pg_sleep(0.005), pg_reload_conf(),
+    (select count(case when pg_is_in_recovery() then pg_sleep(0.002) end) from generate_series(1, ${promotionSteps}))`);
+  return observe(session);
+}

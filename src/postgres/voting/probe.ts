@@ -1,0 +1,81 @@
+/**
+ * Probes on new connections: whether a peer reaches a server, and whether the local server still accepts
+ * sessions.
+ */
+
+import type pg from 'pg';
+import { startupPolls } from '../../core/model/types.js';
+import type { Emit, Probe } from '../../ports.js';
+import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
+import { classifyFailure, speaksProtocol } from '../client/failure.js';
+
+export class PostgresProbe implements Probe {
+  readonly #ownConninfo: string;
+  readonly #emit: Emit;
+
+  constructor(ownConninfo: string, emit: Emit) {
+    this.#ownConninfo = ownConninfo;
+    this.#emit = emit;
+  }
+
+  indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void {
+    ask(viaConninfo, target, deadlineMs).then(
+      (sees) => this.#emit({ kind: 'indirect-answer', via, round, sees }),
+      () => this.#emit({ kind: 'indirect-answer', via, round, sees: null }),
+    );
+  }
+
+  /**
+   * Any answer in PostgreSQL's protocol means that the server is alive, even "too many clients". So does a
+   * slow answer: a busy server can need longer than `deadlineMs` for every new session.
+   */
+  probeOwn(deadlineMs: number): void {
+    const bounds = { connectTimeoutMs: deadlineMs, startupTimeoutMs: startupPolls * deadlineMs };
+    openClient(this.#ownConninfo, { applicationName: 'pgkeeper probe', ...bounds }).then(
+      (client) => {
+        client.end().catch(() => undefined);
+        this.#emit({ kind: 'own-probe', alive: true });
+      },
+      (error: unknown) =>
+        this.#emit({ kind: 'own-probe', alive: speaksProtocol(classifyFailure(error).kind) }),
+    );
+  }
+}
+
+async function ask(viaConninfo: string, target: string, deadlineMs: number): Promise<boolean> {
+  const until = performance.now() + deadlineMs;
+  const client = await openClient(viaConninfo, {
+    applicationName: 'pgkeeper indirect polling',
+    connectTimeoutMs: deadlineMs,
+  });
+  try {
+    const leftMs = Math.max(1, Math.round(until - performance.now()));
+    return await pollThrough(client, target, leftMs, leftMs);
+  } finally {
+    discardClient(client);
+  }
+}
+
+/**
+ * Asks the server of `client` whether it reaches `conninfo` within `timeoutMs`. The poll of a silent server
+ * is slow by nature, and PostgreSQL logs a slow statement with its parameters. The conninfo may hold a
+ * password, so a quick statement stores it in the session first.
+ */
+export async function pollThrough(
+  client: pg.Client,
+  conninfo: string,
+  timeoutMs: number,
+  deadlineMs: number,
+): Promise<boolean> {
+  const until = performance.now() + deadlineMs;
+  const store = `select set_config('pg_keeper.asked_conninfo', $1, false) is not null`;
+  await queryWithDeadline(client, store, [conninfo], deadlineMs);
+  const leftMs = Math.max(1, Math.round(until - performance.now()));
+  const { rows } = await queryWithDeadline(
+    client,
+    `select pgkeeper.indirect_polling(current_setting('pg_keeper.asked_conninfo'), $1) as sees`,
+    [Math.min(timeoutMs, leftMs)],
+    leftMs,
+  );
+  return (rows[0] as { sees?: unknown } | undefined)?.sees === true;
+}

@@ -1,0 +1,50 @@
+/** The state that the commands on a voter's session share, and the error by which they end that session. */
+import type pg from 'pg';
+import type { WitnessKey } from '../../core/model/effects.js';
+import type { Answer } from '../../core/model/events.js';
+import type { ReasonRecord } from '../../core/model/reasons.js';
+import type { LinkFailure, Observation, Registry } from '../../core/model/types.js';
+
+/** SQLSTATE insufficient_privilege. */
+export const noRight = '42501';
+/** SQLSTATE lock_not_available. */
+export const lockTimeout = '55P03';
+
+export class CommandError extends Error {
+  readonly kind: LinkFailure;
+  constructor(kind: LinkFailure, message: string) {
+    super(message);
+    this.name = 'CommandError';
+    this.kind = kind;
+  }
+}
+
+export interface SessionContext {
+  readonly client: pg.Client;
+  readonly conninfo: string;
+  readonly ownName: string;
+  /** The cluster for which the server is a witness. Null on a node. */
+  readonly witness: WitnessKey | null;
+  /** Null on every server except the local one. */
+  readonly endsWithinRecord: ((poll: Observation) => boolean) | null;
+  readonly leaseTtlMs: () => number;
+  readonly applicationName: () => string;
+  /** pgkeeper.cluster_state, or a witness's table, existed at the last poll. */
+  schemaKnown: boolean;
+  /** The cluster state that was last read from this server. It outlives the session. */
+  readonly memory: { registry: Registry | null };
+  backendPid: number | null;
+  /** The node to which this session has given notice. */
+  noticeTo: string | null;
+  /** The server was seen out of recovery. That cannot change while the session lasts. */
+  isWritable: boolean;
+  /**
+   * The server's system identifier, from the first poll. It is read only once, because pg_control_system()
+   * waits while the server flushes pg_control.
+   */
+  systemIdentifier: string | null;
+  /** Writes a report on another connection. Null on every server except the local one. */
+  readonly report:
+    | ((session: SessionContext, events: readonly ReasonRecord[], state: string) => Promise<Answer>)
+    | null;
+}

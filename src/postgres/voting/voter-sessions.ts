@@ -1,0 +1,255 @@
+/**
+ * Keeps one session on each voter. commands.ts runs the commands. Any error that it throws ends the session,
+ * because a vote must never survive in a session whose state is unknown.
+ */
+import type pg from 'pg';
+import { withKeywords } from '../../core/formats/conninfo.js';
+import type { Command, Heed, WitnessKey } from '../../core/model/effects.js';
+import type { Answer } from '../../core/model/events.js';
+import { leaseMarginMs, type Observation } from '../../core/model/types.js';
+import type { Emit, SessionRequest, VoterSessions } from '../../ports.js';
+import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
+import { onDeadline } from '../client/deadline.js';
+import { classifyFailure } from '../client/failure.js';
+import { runCommand } from './commands.js';
+import { CutRecovery } from './cut-recovery.js';
+import { linkFailureOf } from './link-failure.js';
+import { LocalReports } from './local-reports.js';
+import { isUnderNotice } from './notices.js';
+import { CommandError, type SessionContext } from './session-context.js';
+import { type Backend, backendSql, type Connection } from './vote-transfer.js';
+import { witnessSessionPrefix } from './witness.js';
+
+export interface SessionOptions {
+  readonly nodeName: string;
+  /** How this worker reaches the local server. */
+  readonly ownConninfo: string;
+  readonly leaseTtlMs: () => number;
+  readonly connectTimeoutMs: () => number;
+  /** How long a server that accepted the connection may take to get ready for queries. */
+  readonly startupTimeoutMs: () => number;
+  /** Whether an incomplete WAL record is all that the local server has left to replay. */
+  readonly endsWithinRecord: (poll: Observation) => boolean;
+}
+
+interface Session {
+  readonly voter: string;
+  readonly attempt: number;
+  client: pg.Client | null;
+  context: SessionContext | null;
+  /** Null on the local server. */
+  recovery: CutRecovery | null;
+  ended: boolean;
+}
+
+/**
+ * ALTER SYSTEM SET primary_conninfo may carry a password, which log_statement = ddl would log. This statement
+ * turns logging off for a superuser only. For other roles, `check` recommends ALTER ROLE ... SET.
+ */
+const unloggedSql = `select set_config('log_statement', 'none', false) from pg_roles where rolname = current_user and rolsuper;`;
+
+/**
+ * A blocked write tries twice, and terminates idle lock holders in between (registry-writes.ts). All of that must
+ * fit into the command's deadline, or the session and its vote are lost. The deadline is lease_ttl / 2, and
+ * at most 3 s (core/links/turn.ts). Each try gets a third of it, which leaves a third for the rest.
+ */
+export function lockTimeoutMs(leaseTtlMs: number): number {
+  return Math.floor(Math.min(3000, leaseTtlMs / 2) / 3);
+}
+
+/**
+ * The settings of every voter session. Nothing may end the session before its lease ends, and no statement
+ * may hang in it for longer than that.
+ *
+ * idle_session_timeout uses the wall clock, so it fires late if the voter's clock is set back. TCP keepalives
+ * then end the session of a vote holder that is gone. No keepalives are sent while data is unacknowledged, so
+ * tcp_user_timeout covers that case after the same time.
+ */
+function sessionSettingsSql(leaseTtlMs: number): string {
+  const keepaliveSeconds = Math.ceil((2 * leaseTtlMs) / 1000) + 1;
+  return `set statement_timeout = ${Math.max(1000, Math.ceil(leaseTtlMs))};
+set lock_timeout = ${lockTimeoutMs(leaseTtlMs)};
+set idle_session_timeout = 0;
+set tcp_keepalives_idle = ${keepaliveSeconds};
+set tcp_keepalives_interval = ${keepaliveSeconds};
+set tcp_keepalives_count = 2;
+set tcp_user_timeout = ${3 * keepaliveSeconds * 1000};
+set client_connection_check_interval = 0;
+set synchronous_commit = local;
+set default_transaction_read_only = off;
+set default_transaction_isolation = 'read committed';
+set search_path = pg_catalog;
+set jit = off;
+${unloggedSql}`;
+}
+
+export class PostgresVoterSessions implements VoterSessions {
+  readonly #emit: Emit;
+  readonly #options: SessionOptions;
+  readonly #sessions = new Map<string, Session>();
+  readonly #closing = new Set<Promise<void>>();
+  readonly #memories = new Map<string, SessionContext['memory']>();
+  readonly #reports = new LocalReports();
+  #state = 'starting';
+
+  constructor(options: SessionOptions, emit: Emit) {
+    this.#options = options;
+    this.#emit = emit;
+  }
+
+  setState(state: string): void {
+    this.#state = state;
+  }
+
+  open(request: SessionRequest): void {
+    const { voter, attempt } = request;
+    this.close(voter);
+    const session: Session = { voter, attempt, client: null, context: null, recovery: null, ended: false };
+    this.#sessions.set(voter, session);
+    this.#connect(session, request).catch((error: unknown) => this.#lose(session, error));
+  }
+
+  async #connect(session: Session, { conninfo, database, witness }: SessionRequest): Promise<void> {
+    const base = conninfo ?? this.#options.ownConninfo;
+    const target = database === null ? base : withKeywords(base, { dbname: database });
+    const open = (): Promise<pg.Client> =>
+      openClient(target, {
+        applicationName: this.#applicationName(witness),
+        connectTimeoutMs: this.#options.connectTimeoutMs(),
+        startupTimeoutMs: this.#options.startupTimeoutMs(),
+      });
+    const client = await open();
+    if (session.ended) return discardClient(client);
+    this.#attach(session, client);
+    const { backend } = await this.#configure(client);
+    if (session.ended) return;
+    if (conninfo !== null)
+      session.recovery = new CutRecovery(backend, {
+        connect: async () => this.#configure(await open()),
+        adopt: (context) => {
+          session.context = context;
+          this.#attach(session, context.client);
+        },
+      });
+    const memory = this.#memories.get(session.voter) ?? { registry: null };
+    this.#memories.set(session.voter, memory);
+    session.context = {
+      client,
+      conninfo: base,
+      ownName: this.#options.nodeName,
+      witness,
+      endsWithinRecord: conninfo === null ? this.#options.endsWithinRecord : null,
+      leaseTtlMs: this.#options.leaseTtlMs,
+      applicationName: () => this.#applicationName(witness),
+      schemaKnown: false,
+      memory,
+      backendPid: null,
+      noticeTo: null,
+      isWritable: false,
+      systemIdentifier: null,
+      report:
+        conninfo === null
+          ? (context, events, state) => this.#reports.send(context, target, events, state)
+          : null,
+    };
+    this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
+  }
+
+  #attach(session: Session, client: pg.Client): void {
+    session.client = client;
+    const onEnd = (error: unknown): void => {
+      if (session.client === client && session.recovery?.absorbsEndOf(client) !== true)
+        this.#lose(session, error);
+    };
+    client.on('error', onEnd);
+    client.on('end', () => onEnd(new Error('the session ended')));
+  }
+
+  /** Applies the session's settings. Closes the connection if that fails. */
+  async #configure(client: pg.Client): Promise<Connection> {
+    const sql = `${sessionSettingsSql(this.#options.leaseTtlMs())} ${backendSql}`;
+    try {
+      // `pg` returns one result for each statement.
+      const results = [await queryWithDeadline(client, sql, [], this.#options.connectTimeoutMs())].flat();
+      return { client, backend: results.at(-1)?.rows[0] as Backend };
+    } catch (error) {
+      discardClient(client);
+      throw error;
+    }
+  }
+
+  /**
+   * 'pgk STATE NAME', which shows this worker's state on other servers. The server truncates it to 63 bytes.
+   */
+  #applicationName(witness: WitnessKey | null): string {
+    if (witness !== null) return `${witnessSessionPrefix(witness)}${this.#options.nodeName}`;
+    return `pgk ${this.#state} ${this.#options.nodeName}`;
+  }
+
+  close(voter: string): void {
+    const session = this.#sessions.get(voter);
+    if (session === undefined) return;
+    this.#sessions.delete(voter);
+    session.ended = true;
+    session.recovery?.cancel();
+    if (session.client !== null) discardClient(session.client);
+  }
+
+  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
+    const session = this.#sessions.get(voter);
+    if (session?.context === null || session?.context === undefined) return;
+    const giveUp = (): void =>
+      this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`));
+    let cancel = onDeadline(deadlineMs, () => {
+      // A master's deadline is one margin before its vote runs out. A vote that is moving may use that margin.
+      if (session.recovery?.isMoving !== true) giveUp();
+      else cancel = onDeadline(leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() }), giveUp);
+    });
+    const run = (context: SessionContext) => runHeeding(context, command, deadlineMs, heed);
+    (session.recovery?.run(session.context, command, deadlineMs, run) ?? run(session.context)).then(
+      (outcome) => {
+        cancel();
+        if (!session.ended) this.#emit({ kind: 'answer', voter, id, ...outcome });
+      },
+      (error: unknown) => {
+        cancel();
+        this.#lose(session, error);
+      },
+    );
+  }
+
+  #lose(session: Session, error: unknown): void {
+    if (session.ended) return;
+    session.ended = true;
+    if (this.#sessions.get(session.voter) === session) this.#sessions.delete(session.voter);
+    session.recovery?.cancel();
+    if (session.client !== null) discardClient(session.client);
+    const failure =
+      error instanceof CommandError ? { kind: error.kind, detail: error.message } : failureOf(error);
+    this.#emit({
+      kind: 'session-lost',
+      voter: session.voter,
+      attempt: session.attempt,
+      failure: failure.kind,
+      detail: failure.detail,
+    });
+  }
+
+  async end(): Promise<void> {
+    for (const voter of [...this.#sessions.keys()]) this.close(voter);
+    await Promise.allSettled(this.#closing);
+  }
+}
+
+async function runHeeding(session: SessionContext, command: Command, deadlineMs: number, heed: Heed) {
+  // The check for notices also renews the vote, so a renewal needs no other statement.
+  const isPollAlone = command.kind === 'renew' && heed !== 'no';
+  const answer: Answer = isPollAlone ? { kind: 'renewed' } : await runCommand(session, command, deadlineMs);
+  if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return { answer };
+  return { answer, underNotice: await isUnderNotice(session, heed) };
+}
+
+function failureOf(error: unknown) {
+  const failure = classifyFailure(error);
+  return { kind: linkFailureOf(failure.kind), detail: failure.message };
+}

@@ -1,0 +1,167 @@
+/** Takes, renews and releases a server's vote, and checks that the session still has the same backend. */
+import { createHash } from 'node:crypto';
+import type { Command } from '../../core/model/effects.js';
+import type { Answer } from '../../core/model/events.js';
+import { fileSettingNameSql } from '../client/file-settings.js';
+import { activitySql } from './activity.js';
+import { CommandError, noRight, type SessionContext } from './session-context.js';
+import { witnessSessionPrefix } from './witness.js';
+
+/** Behind a transaction pooler the backend changes, and such a session cannot hold a vote. */
+export function checkPid(session: SessionContext, pid: number): void {
+  session.backendPid ??= pid;
+  if (session.backendPid !== pid)
+    throw new CommandError('speaks', 'the backend process of this session changed; connect without a pooler');
+}
+
+export async function renew(session: SessionContext): Promise<Answer> {
+  const { rows } = await session.client.query<{ pid: number }>('select pg_backend_pid() as pid');
+  checkPid(session, rows[0]?.pid ?? -1);
+  return { kind: 'renewed' };
+}
+
+/**
+ * The lock's key is the cluster's system identifier. On a witness that differs from the server's own. Holders
+ * of the lock are counted over all databases. Workers of other clusters on a witness do not count.
+ */
+export async function tryVote(session: SessionContext, nodes: readonly string[]): Promise<Answer> {
+  const { client, witness } = session;
+  const key = witness?.systemIdentifier ?? session.systemIdentifier;
+  const prefix = witness === null ? 'pgk \\S+ ' : witnessSessionPrefix(witness);
+  const ttlMs = Math.round(session.leaseTtlMs());
+  const { rows } = await client.query<{ got: boolean }>(
+    `with vote as materialized (
+      select pg_try_advisory_lock(coalesce($1::bigint, (pg_control_system()).system_identifier)) as got)
+    select got, case when got then set_config('idle_session_timeout', $2, false) end from vote`,
+    [key, String(ttlMs)],
+  );
+  // The usual result during an election, some hundred times a second. There is nothing to check or release.
+  if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
+  const own = signalLockKeys(session, 'resigned', session.ownName);
+  const values = [key, `^${prefix}(.*)$`, session.applicationName(), ...own];
+  const [facts] = (await client.query<Facts>(factsSql, values)).rows;
+  const left = facts?.holders === 1 ? facts.left : [];
+  if (left.length > 0) await client.query('select pg_terminate_backend(unnest($1::int[]))', [left]);
+  const granted =
+    facts?.holders === 1 && left.length === 0 && (witness !== null || (await isInForce(session)));
+  const hasResigned = facts?.resigned === true;
+  if (!granted) await release(session, { resigns: hasResigned, noticeTo: session.noticeTo });
+  else {
+    if (hasResigned) await client.query(takeBackSql, own);
+    // The vote replaces the notice: no other worker can renew here while this one holds the vote.
+    if (session.noticeTo !== null)
+      await client.query(takeBackSql, signalLockKeys(session, 'notice', session.noticeTo));
+    session.noticeTo = null;
+  }
+  const resigned = nodes.filter((name) =>
+    facts?.signals.includes(signalLockKeys(session, 'resigned', name).join(' ')),
+  );
+  return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), resigned };
+}
+
+/**
+ * The two keys of the shared lock for a node's resignation (core/resignation.ts), or for a notice to that
+ * node (core/lease/notice.ts). They are 62 bits of a hash of the node's name and, on a witness, of its
+ * cluster. application_name cannot carry this, because it is too short for some names.
+ */
+export function signalLockKeys(
+  { witness }: SessionContext,
+  signal: 'resigned' | 'notice',
+  node: string,
+): [number, number] {
+  const hash = createHash('sha256')
+    .update(`pgkeeper ${signal} ${witness?.systemIdentifier ?? ''} ${node}`)
+    .digest();
+  return [hash.readUInt32BE(0) >>> 1, hash.readUInt32BE(4) >>> 1];
+}
+
+const takeBackSql = 'select pg_advisory_unlock_shared($1::int, $2::int)';
+
+interface Facts {
+  readonly holders: number;
+  readonly age: string;
+  /**
+   * The pids of this worker's earlier sessions that the server still considers open. They may hold its
+   * resignation, or take it by a delayed statement (I21). So the worker terminates them, and accepts the vote
+   * only when they are gone.
+   */
+  readonly left: readonly number[];
+  /** This session holds the worker's resignation. */
+  readonly resigned: boolean;
+  /**
+   * The keys of locks that may be resignations. Any role can take any advisory lock, so only locks of the
+   * workers' role count.
+   */
+  readonly signals: readonly string[];
+}
+
+const factsSql = `with ${activitySql},
+    locks as materialized (select pid, classid::bigint, objid::bigint, objsubid from pg_locks where locktype = 'advisory' and granted),
+    own as (select pid from locks where objsubid = 2 and classid = $4 and objid = $5),
+    ours as (select * from pg_stat_activity where pg_get_userbyid(usesysid) = current_user and pid <> pg_backend_pid())
+  select (select count(*)::int from locks l where l.objsubid = 1
+      and (l.classid << 32) | l.objid = (select coalesce($1::bigint, (pg_control_system()).system_identifier))) as holders,
+    extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000 as age,
+    array(select a.pid from ours a where a.pid in (select pid from own)
+      or a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())
+        and octet_length(a.application_name) < 63 and substring(a.application_name from $2) = substring($3::text from $2)) as left,
+    pg_backend_pid() in (select pid from own) as resigned,
+    array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as signals`;
+
+/**
+ * Whether the primary_conninfo in the files is in effect. No vote is granted until it is. The holder of the
+ * vote reads and overwrites that setting, which records the last candidate and any request to promote. A
+ * previous holder's write shows only after the postmaster has reloaded, and that worker may have died before
+ * the reload. If the files have an error, a reload applies nothing, so the value in effect counts.
+ */
+async function isInForce({ client }: SessionContext): Promise<boolean> {
+  const stored = await client
+    .query<{ differs: boolean | null }>(
+      `select current_setting('primary_conninfo') <> (select setting from pg_file_settings
+        where ${fileSettingNameSql} = 'primary_conninfo' order by seqno desc limit 1)
+        and exists (select from pg_file_settings where applied) as differs`,
+    )
+    .catch((error: unknown) => {
+      if ((error as { readonly code?: unknown }).code === noRight) return null;
+      throw error;
+    });
+  if (stored?.rows[0]?.differs !== true) return true;
+  // A value on the server's command line overrides every file, and no reload changes it.
+  const { rows } = await client.query<{ source: string }>(
+    `select source, pg_reload_conf() from pg_settings where name = 'primary_conninfo'`,
+  );
+  return rows[0]?.source === 'command line';
+}
+
+/**
+ * The order of the calls matters. Transaction-level locks survive pg_advisory_unlock_all(). So the next
+ * holder of the vote finds the resignation, and an existing notice has no gap. Null keys lock nothing.
+ */
+const releaseSql = `select pg_try_advisory_xact_lock_shared($1::int, $2::int), pg_try_advisory_xact_lock_shared($3::int, $4::int) as bridged,
+  pg_advisory_unlock_all(), pg_try_advisory_lock_shared($1::int, $2::int), pg_try_advisory_lock_shared($3::int, $4::int) as noticed,
+  set_config('idle_session_timeout', '0', false)`;
+
+export async function release(
+  session: SessionContext,
+  { resigns, noticeTo }: Omit<Extract<Command, { kind: 'release' }>, 'kind'>,
+): Promise<Answer> {
+  const { client } = session;
+  const none: (number | null)[] = [null, null];
+  const resignation = resigns ? signalLockKeys(session, 'resigned', session.ownName) : none;
+  const notice = noticeTo === null ? none : signalLockKeys(session, 'notice', noticeTo);
+  const [signals] = (
+    await client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
+      ...resignation,
+      ...notice,
+    ])
+  ).rows;
+  session.noticeTo = signals?.bridged === true ? noticeTo : null;
+  // Withdraw a notice that had a gap, because the other worker may have renewed its vote in that gap.
+  if (session.noticeTo === null && signals?.noticed === true) await client.query(takeBackSql, notice);
+  const { rows } = await client.query<{ left: number }>(
+    `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
+  );
+  if (rows[0]?.left !== 0)
+    throw new CommandError('closed', 'the session still holds an advisory lock after releasing its vote');
+  return { kind: 'released', hasNotice: session.noticeTo !== null };
+}
