@@ -70,6 +70,11 @@ export interface Answered {
   readonly diskNotices?: readonly string[];
   /** The same for the server's program and unit (postgres/reports/host-notices.ts). */
   readonly hostNotices?: readonly string[];
+  /**
+   * Why this standby does not stream, as its worker reports it: one line, without passwords or control characters.
+   * Null if it streams, without a worker, with one of an older release, and until the worker has found an error.
+   */
+  readonly streamingError?: string | null;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
   readonly hasLogicalSlots?: boolean;
