@@ -1,4 +1,4 @@
-// Generates docs/faults.md from the records of a run of the fault suite.
+// Generates docs/internals/faults.md from the records of a run of the fault suite.
 import { cpus, totalmem } from 'node:os';
 
 const usualFailoverTimeMs = 3000;
@@ -35,7 +35,8 @@ SIGKILL. A preloaded library makes the wall clock jump for all programs of one h
 After the fault, the cluster must recover by itself. It must have one master that holds every vote, every node must stream from that
 master, and synchronous replication must be as configured.
 
-Run one file with \`npm run faults -- cuts\`, and one case with \`npm run faults -- --case 'a standby crashes'\`. The suite needs root,
+Run one file with \`npm run faults -- cuts\`, and one case with \`npm run faults -- --case 'a standby crashes'\`. \`--records FILE\` saves the events of each case.
+The suite needs root,
 iproute2, nftables, perl and a C compiler. It reports a missing tool and skips the cases that need it.
 
 The saturation case runs three busy loops for each processor, \`dd conv=fsync\` of 1.5 GB over and over, and \`pgbench -i -s 30\` and
@@ -48,7 +49,6 @@ The saturation case runs three busy loops for each processor, \`dd conv=fsync\` 
 | no writes | The longest time between the fault and the recovery in which no client had a row acknowledged. This is a measurement, not a guarantee. |
 | promoted | How many servers were promoted. 0 means that the master stayed. |
 | explain | The successor that \`pgkeeper explain\` named just before the master crashed, and the node that took over without an operator if that differs. If it names nobody, no standby may take over. Otherwise a node from its ranking must take over, unless the master is back first. Clients keep writing, so the order can change. |
-| events | The reason codes in \`pgkeeper events\` for each node, in order of first occurrence (xN means N times). Codes about single links are left out. *master* is the master when the fault began, and *next* is the final one. |
 
 ${suitesOf(all)}`;
 }
@@ -60,8 +60,8 @@ function suitesOf(all) {
       const records = all.filter((record) => record.suite === suite);
       return `## ${suite[0].toUpperCase()}${suite.slice(1)}
 
-${lateRowsOf(records)}| case | lost | overlap, ms | no writes, ms | promoted | explain | events |
-|---|---|---|---|---|---|---|
+${lateRowsOf(records)}| case | lost | overlap, ms | no writes, ms | promoted | explain |
+|---|---|---|---|---|---|
 ${records.map(rowOf).join('\n')}
 `;
     })
@@ -111,7 +111,7 @@ function predictionText(prediction) {
 }
 
 function rowOf({ name, measured, events }) {
-  if (measured === null) return `| ${name} | - | - | - | - | - | not run: ${events} |`;
+  if (measured === null) return `| ${name} | - | - | - | - | not run: ${events} |`;
   const { lost, overlapMs, silenceMs, promotions, prediction } = measured;
-  return `| ${name} | ${lost} | ${Math.round(overlapMs)} | ${Math.round(silenceMs)} | ${promotions} | ${predictionText(prediction)} | ${events} |`;
+  return `| ${name} | ${lost} | ${Math.round(overlapMs)} | ${Math.round(silenceMs)} | ${promotions} | ${predictionText(prediction)} |`;
 }

@@ -1,5 +1,5 @@
 // `npm run faults [-- PATTERN]`: runs the fault suite on real servers. Each server has its own network
-// namespace, so this needs root. A full run writes docs/faults.md. A run with PATTERN or --case does not.
+// namespace, so this needs root. A full run writes docs/internals/faults.md. A run with PATTERN or --case does not.
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -15,8 +15,8 @@ import { finish, total } from './tests/summary.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          run only the files of test/faults whose path contains it
-                   (default: run all, and write docs/faults.md)
-  --case TEXT      run only the cases whose name in docs/faults.md contains TEXT
+                   (default: run all, and write docs/internals/faults.md)
+  --case TEXT      run only the cases whose name in docs/internals/faults.md contains TEXT
   --bin DIR        use the PostgreSQL programs in DIR
   --records FILE   save the measurements and all events as JSON lines`;
 const { values, positionals } = readArguments({
@@ -71,6 +71,6 @@ if (values.records !== undefined)
 const minutes = Math.round((Date.now() - began) / minute);
 const page = pageOf(records, { minutes, failed: total.failed });
 if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
-  writeFileSync(join(root, 'docs', 'faults.md'), page);
+  writeFileSync(join(root, 'docs', 'internals', 'faults.md'), page);
 else console.log(`\n${page}`);
 finish(programs.advice());

@@ -1,4 +1,4 @@
-/** The measurements of one fault case. docs/faults.md is generated from these records. */
+/** The measurements of one fault case. docs/internals/faults.md is generated from these records. */
 import { appendFileSync } from 'node:fs';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { type Acknowledged, overlapOf } from '../../src/testbed/writer.js';

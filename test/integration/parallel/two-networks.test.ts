@@ -1,4 +1,4 @@
-/** Three hosts with one network for votes and one for replication, of which one fails (docs/networks.md). */
+/** Three hosts with one network for votes and one for replication, of which one fails (docs/connections.md). */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';

@@ -271,7 +271,7 @@ function report(
   if (voters === 2)
     say(
       'Two nodes have no majority when one is lost. Join a third, or let any other PostgreSQL server vote as a witness:\n' +
-        '  pgkeeper add-witness NAME CONNINFO     (docs/witness.md)',
+        '  pgkeeper add-witness NAME CONNINFO     (docs/nodes.md, "Witnesses")',
     );
   else if (voting) say('Next: pgkeeper check, and pgkeeper uri for your clients.');
 }
