@@ -2,13 +2,14 @@
  * `pgkeeper maintenance` and `pgkeeper priority`: thin wrappers around set_maintenance and set_priority.
  * `maintenance NODE on` also warns if the master lacks votes that it may need while that node is down.
  */
+
 import { neededOf } from '../../core/lease/lease.js';
 import { type ClusterPoll, heldByMaster, pollCluster } from '../cluster/cluster-poll.js';
 import { onMaster } from '../cluster/on-master.js';
 import { quorumOf } from '../cluster/quorum.js';
+import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
-import { sqlFailure } from '../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
 
@@ -29,7 +30,7 @@ export async function runMaintenance(
     throw new CommandFailure(exitCodes.usage, `maintenance must be "on" or "off", not "${wanted}"`);
   const values = [node, wanted === 'on', options.acceptNoCandidate === true];
   const { changed, warning } = await onMaster(conninfoOf(options), async (session) => ({
-    changed: await call(session, 'pgkeeper.set_maintenance($1, $2, $3)', values),
+    changed: await call(session.client, 'select pgkeeper.set_maintenance($1, $2, $3) as done', values),
     warning: wanted === 'on' ? await votesWarning(session, node) : null,
   }));
   if (options.json === true)
@@ -75,20 +76,11 @@ export async function runPriority(node: string, wanted: string, options: NodePla
   const warnings: string[] = [];
   const changed = await onMaster(conninfoOf(options), (session) => {
     session.client.on('notice', ({ message }) => warnings.push(message ?? ''));
-    return call(session, 'pgkeeper.set_priority($1, $2)', [node, priority]);
+    return call(session.client, 'select pgkeeper.set_priority($1, $2) as done', [node, priority]);
   });
   if (options.json === true) printJson({ node, priority, changed, warnings });
   const text = priority === null ? 'taken from its settings' : String(priority);
   say(`priority of ${node} is ${text}${changed ? '' : ', as before'}`);
   for (const warning of warnings) say(`warning: ${warning}`);
   return exitCodes.done;
-}
-
-async function call({ client }: Session, statement: string, values: readonly unknown[]): Promise<boolean> {
-  try {
-    const { rows } = await client.query<{ done: boolean }>(`select ${statement} as done`, [...values]);
-    return rows[0]?.done === true;
-  } catch (error) {
-    throw sqlFailure(error);
-  }
 }

@@ -3,23 +3,25 @@
  * then waits until the master's worker has changed the voters. Only then does the node or witness gain or
  * lose its vote.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { nodeNameProblem } from '../../settings/check.js';
-import { parseDuration } from '../../text/duration.js';
 import { pollCluster } from '../cluster/cluster-poll.js';
 import { strictWaitOf } from '../cluster/durability.js';
 import { leavingWarnings, tryLogicalPoll } from '../cluster/frozen-slots.js';
 import { onMaster } from '../cluster/on-master.js';
 import { twoNodesText } from '../cluster/quorum.js';
+import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { answerBoundMs, type Session } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
 
 export interface NodeOptions extends ConnectionOptions {
@@ -151,21 +153,6 @@ export async function otherKindHint(client: pg.Client, name: string | undefined)
   const other = rows[0]?.kind;
   if (other !== undefined) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
   return 'pgkeeper status lists the registered nodes and witnesses.';
-}
-
-export function timeoutOf(options: Pick<NodeOptions, 'timeout'>): number {
-  const parsed = parseDuration(options.timeout);
-  if (parsed.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${parsed.message}`);
-  return parsed.ms;
-}
-
-export async function call(client: pg.Client, sql: string, values: readonly unknown[]): Promise<boolean> {
-  try {
-    const { rows } = await client.query<{ done: boolean }>(sql, [...values]);
-    return rows[0]?.done === true;
-  } catch (error) {
-    throw sqlFailure(error);
-  }
 }
 
 async function nameOf(client: pg.Client, seqno: number): Promise<string | undefined> {

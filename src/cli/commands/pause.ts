@@ -3,18 +3,19 @@
  * voters has stored the pause and the master's worker has acted on it. `resume` waits until the newest
  * cluster state has no pause.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
-import type pg from 'pg';
 import { pauseOf } from '../../core/model/plan.js';
-import { formatDuration, parseDuration } from '../../text/duration.js';
+import { formatDuration } from '../../text/duration.js';
 import { answered, pollCluster } from '../cluster/cluster-poll.js';
 import { readWorkerActivity, untilWorkerHasPolled } from '../cluster/master-worker-polls.js';
 import { onMaster } from '../cluster/on-master.js';
+import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { type Session, withSession } from '../connection/session.js';
-import { sqlFailure } from '../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 
 export interface PauseOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -26,21 +27,6 @@ export interface ResumeOptions extends PauseOptions {
 }
 
 const pollMs = 100;
-
-function timeoutOf(options: PauseOptions): number {
-  const parsed = parseDuration(options.timeout);
-  if (parsed.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${parsed.message}`);
-  return parsed.ms;
-}
-
-async function call(client: pg.Client, statement: string, values: readonly unknown[] = []): Promise<boolean> {
-  try {
-    const { rows } = await client.query<{ done: boolean }>(`select ${statement} as done`, [...values]);
-    return rows[0]?.done === true;
-  } catch (error) {
-    throw sqlFailure(error);
-  }
-}
 
 /**
  * Counts the voters that have stored the pause. It is in force on a majority: every election then sees it.
@@ -67,7 +53,7 @@ export interface Paused {
 
 /** `session` is on the master. */
 export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
-  const changed = await call(session.client, 'pgkeeper.pause()');
+  const changed = await call(session.client, 'select pgkeeper.pause() as done');
   for (const until = performance.now() + timeoutMs; ; await delay(pollMs)) {
     const { knows, voters } = await knownTo(session);
     if (knows * 2 > voters) {
@@ -105,7 +91,9 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
 export async function runResume(options: ResumeOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
   const resume = async (session: Session): Promise<ExitCode> => {
-    const changed = await call(session.client, 'pgkeeper.resume($1)', [options.masterIsDown === true]);
+    const changed = await call(session.client, 'select pgkeeper.resume($1) as done', [
+      options.masterIsDown === true,
+    ]);
     const until = performance.now() + timeoutMs;
     while (changed && !(await isOver(session))) {
       if (performance.now() > until)
@@ -128,7 +116,7 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
  * answer that there is no pause, even if the master has one.
  */
 function hasReplayedPause({ client }: Session): Promise<boolean> {
-  return call(client, "(select pause <> 'off' from pgkeeper.cluster_plan)");
+  return call(client, "select pause <> 'off' as done from pgkeeper.cluster_plan");
 }
 
 /**

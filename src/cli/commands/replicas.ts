@@ -3,17 +3,17 @@
  * registry's function. The conversions then wait until the master's worker has changed the voters.
  */
 import { onMaster } from '../cluster/on-master.js';
+import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 import {
-  call,
   checkNewServer,
   finish,
   type NodeOptions,
   otherKindHint,
   showNotices,
-  timeoutOf,
   waitForVote,
   warnAfterRemoval,
   warnOfLeftSlots,

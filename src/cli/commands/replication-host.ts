@@ -4,13 +4,13 @@
  */
 import { pollCluster } from '../cluster/cluster-poll.js';
 import { onMaster } from '../cluster/on-master.js';
+import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { checkHost } from '../terminal/host-option.js';
 import { printJson, say } from '../terminal/output.js';
 import { refusalsAt } from './check/following.js';
-import { call } from './nodes.js';
-import { checkHost } from './setup/options.js';
 
 export interface ReplicationHostOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -7,7 +7,7 @@ import { type ConnectionOptions, conninfoOf } from '../connection/connection-opt
 import { withSession } from '../connection/session.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, say } from '../terminal/output.js';
-import { timeoutOf } from './nodes.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 
 export interface RoleOptions extends ConnectionOptions {
   readonly is?: 'master' | 'standby';

@@ -16,7 +16,7 @@ import { ownCall, strangersHint } from '../connection/server-owner.js';
 import { ConnectionFailure, withSession } from '../connection/session.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, say } from '../terminal/output.js';
-import { timeoutOf } from './nodes.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 import { newToken } from './restart/nodes.js';
 import { masterProblem, standbyProblem } from './restart/readiness.js';
 

@@ -15,7 +15,7 @@ import type { Session } from '../connection/session.js';
 import { confirm } from '../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../terminal/output.js';
-import { timeoutOf } from './nodes.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 import { pauseCluster } from './pause.js';
 import { readConfiguration } from './restart/configuration.js';
 import { answerWithinMs, Nodes, newToken } from './restart/nodes.js';

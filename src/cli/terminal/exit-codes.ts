@@ -28,3 +28,11 @@ export class CommandFailure extends Error {
 }
 
 export type Finish = (code: ExitCode) => void;
+
+export function refused(message: string, hints: readonly string[] = []): CommandFailure {
+  return new CommandFailure(exitCodes.refused, message, hints);
+}
+
+export function wrongUsage(message: string, hints: readonly string[] = []): CommandFailure {
+  return new CommandFailure(exitCodes.usage, message, hints);
+}

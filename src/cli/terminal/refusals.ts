@@ -42,3 +42,14 @@ function together(found: readonly CommandFailure[], what: string): CommandFailur
     found.flatMap(({ message, hints }) => [`- ${message}`, ...hints.map((hint) => `  ${hint}`)]),
   );
 }
+
+/** The failure of a command that has changed nothing, with all its reasons. */
+export function refusal(exitCode: ExitCode, problems: readonly string[]): CommandFailure {
+  const [only, ...others] = problems;
+  return only !== undefined && others.length === 0
+    ? new CommandFailure(exitCode, only, ['Nothing was changed.'])
+    : new CommandFailure(exitCode, `${problems.length} problems prevent the change:`, [
+        ...problems.map((text) => `- ${text}`),
+        'Nothing was changed.',
+      ]);
+}

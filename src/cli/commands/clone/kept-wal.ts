@@ -15,8 +15,8 @@ import { insideCopy } from '../../../process/copy/base-copy.js';
 import { copyFolderOf } from '../../../process/copy/unfinished-data.js';
 import { writtenSegments } from '../../../process/copy/wal-files.js';
 import { failureText } from '../../connection/failure-text.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
-import { refused } from './target.js';
 
 const boundMs = 10_000;
 /** The slot advances with the copy, so that the upstream server retains no more WAL than necessary. */

@@ -4,8 +4,8 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { isLoopback } from '../../../core/formats/conninfo-rules.js';
 import { lastValue } from '../../../process/configuration-file.js';
+import { refused } from '../../terminal/exit-codes.js';
 import type { CloneTarget } from './target.js';
-import { refused } from './target.js';
 
 /** A setting of the source. */
 export interface SourceSetting<T> {

@@ -5,7 +5,7 @@ import { targetOf } from '../../../postgres/client/connect.js';
 import { withSession } from '../../connection/session.js';
 import { leadsHere } from '../../connection/this-host.js';
 import type { CommandFailure } from '../../terminal/exit-codes.js';
-import { refused } from './target.js';
+import { refused } from '../../terminal/exit-codes.js';
 
 const countsSql = `
 select c.master as name, n.conninfo, c.master = $1 as is_master

@@ -9,9 +9,10 @@ import { withOwnPassword } from '../../connection/connection-options.js';
 import { failureText } from '../../connection/failure-text.js';
 import { connectTimeoutMs, type Session } from '../../connection/session.js';
 import type { CommandFailure } from '../../terminal/exit-codes.js';
+import { refused } from '../../terminal/exit-codes.js';
 import type { Refusals } from '../../terminal/refusals.js';
 import type { Limit, SourceSetting } from './limits.js';
-import { type CloneTarget, refused } from './target.js';
+import type { CloneTarget } from './target.js';
 
 export interface CloneSource {
   readonly conninfo: string;

@@ -2,6 +2,7 @@
  * `pgkeeper clone`: examines the target directory. Finds its owner, its contents, its configuration and
  * PostgreSQL's programs, and every reason to leave it untouched.
  */
+
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type FileEntry, lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
@@ -14,7 +15,7 @@ import { installationIn, systemInstallations } from '../../../process/find-postg
 import { serverProcesses } from '../../../process/processes.js';
 import { claimDataDirectory } from '../../../process/single-worker.js';
 import { userNameOf } from '../../connection/server-owner.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import type { Refusals } from '../../terminal/refusals.js';
 
@@ -27,10 +28,6 @@ export interface CloneTarget {
   readonly isEmpty: boolean;
   /** Null if the directory holds no PostgreSQL data. */
   readonly systemIdentifier: string | null;
-}
-
-export function refused(message: string, hints: readonly string[] = []): CommandFailure {
-  return new CommandFailure(exitCodes.refused, message, hints);
 }
 
 const debianFolder = '/etc/postgresql';

@@ -1,14 +1,15 @@
 /** `pgkeeper hba`: shows the client rules that all nodes share, or replaces them. */
+
 import { replicasOf } from '../../../core/model/replicas.js';
 import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/registry/hba.js';
 import { textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
-import { parseDuration } from '../../../text/duration.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { type Session, withSession } from '../../connection/session.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { beginChange } from '../set/change.js';
 import { type NodeAnswers, withAnswers } from '../set/node-answers.js';
 import { checkOnNodes } from './check-on-nodes.js';
@@ -30,8 +31,7 @@ interface Result {
 }
 
 export async function runHba(options: HbaOptions): Promise<ExitCode> {
-  const timeout = parseDuration(options.timeout);
-  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const timeoutMs = timeoutOf(options);
   const isDry = options.dryRun === true;
   if (options.file === undefined && isDry)
     throw new CommandFailure(exitCodes.usage, '--dry-run checks new rules; name them with --file');
@@ -40,7 +40,7 @@ export async function runHba(options: HbaOptions): Promise<ExitCode> {
   const { stored, nodes, warnings } = await (given === null
     ? withSession(conninfo, (session) => withAnswers(session, 'hba', (answers) => show(session, answers)))
     : onMaster(conninfo, (session) =>
-        withAnswers(session, 'hba', (answers) => change(session, answers, given, isDry, timeout.ms)),
+        withAnswers(session, 'hba', (answers) => change(session, answers, given, isDry, timeoutMs)),
       ));
   const rules = given ?? stored?.rules ?? Buffer.alloc(0);
   if (options.json === true)

@@ -5,7 +5,7 @@ import { mostRuleBytes, textProblems, tooLarge } from '../../../settings/hba/tex
 import { messageOf } from '../../../text/error-text.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { openGivenFile } from '../../terminal/given-files.js';
-import { refusal } from '../set/arguments.js';
+import { refusal } from '../../terminal/refusals.js';
 
 /** `-` is the standard input. */
 export async function readRuleFile(path: string): Promise<Buffer> {

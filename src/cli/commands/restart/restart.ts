@@ -1,10 +1,11 @@
 /** `pgkeeper restart`: shows the plan, runs its steps in order, and reports what was done and what is left. */
-import { parseDuration } from '../../../text/duration.js';
+
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { readConfiguration } from './configuration.js';
 import type { Step } from './order.js';
 import { type Plan, planRestart } from './plan.js';
@@ -27,14 +28,13 @@ interface Outcome {
 }
 
 export async function runRestart(node: string | undefined, options: RestartOptions): Promise<ExitCode> {
-  const timeout = parseDuration(options.timeout);
-  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const timeoutMs = timeoutOf(options);
   const selection = { node: node ?? null, onlyPending: options.pending === true };
   const plan = await onMaster(conninfoOf(options), (session) => planRestart(session, selection));
   const isJson = options.json === true;
   for (const { node, why } of plan.skipped) say(`skipping ${node}: ${why}`);
   for (const warning of plan.warnings) say(`warning: ${warning}`);
-  if (options.dryRun !== true && plan.steps.length > 0) return carryOut(plan, timeout.ms, isJson);
+  if (options.dryRun !== true && plan.steps.length > 0) return carryOut(plan, timeoutMs, isJson);
   const state = options.dryRun === true ? 'planned' : 'done';
   if (isJson) printJson(reportOf(plan, { state, done: 0, master: plan.master, reason: null }));
   else if (plan.steps.length === 0) print('nothing to restart');

@@ -1,7 +1,9 @@
 /** Turns the arguments of `pgkeeper set` into changes, and refuses what no server needs to be asked about. */
+
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';
 import { canonicalName, changeProblems } from '../../../settings/cluster/names.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { refusal } from '../../terminal/refusals.js';
 
 export function changesOf(assignments: readonly string[], resets: readonly string[]): Changes {
   const changes = new Map<string, string | null>();
@@ -28,14 +30,4 @@ export function changesOf(assignments: readonly string[], resets: readonly strin
 /** A value may be copied from postgresql.conf together with its quotes. */
 function unquoted(value: string): string {
   return /^'((?:[^']|'')*)'$/.exec(value)?.[1]?.replaceAll("''", "'") ?? value;
-}
-
-export function refusal(exitCode: ExitCode, problems: readonly string[]): CommandFailure {
-  const [only, ...others] = problems;
-  return only !== undefined && others.length === 0
-    ? new CommandFailure(exitCode, only, ['Nothing was changed.'])
-    : new CommandFailure(exitCode, `${problems.length} problems prevent the change:`, [
-        ...problems.map((text) => `- ${text}`),
-        'Nothing was changed.',
-      ]);
 }

@@ -15,7 +15,7 @@ import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
-import { refusal } from './arguments.js';
+import { refusal } from '../../terminal/refusals.js';
 import {
   type Answers,
   byMessage,

@@ -1,16 +1,17 @@
 /** `pgkeeper set`: changes settings on every node, or lists what it has set. */
+
 import { replicasOf } from '../../../core/model/replicas.js';
 import {
   type Changes,
   readParameters,
   readStoredSettings,
 } from '../../../postgres/registry/cluster-settings.js';
-import { parseDuration } from '../../../text/duration.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { type Session, withSession } from '../../connection/session.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { changesOf } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
 import { beginChange, makeChange } from './change.js';
@@ -30,14 +31,13 @@ interface Result {
 
 export async function runSet(assignments: readonly string[], options: SetOptions): Promise<ExitCode> {
   const changes = changesOf(assignments, options.reset ?? []);
-  const timeout = parseDuration(options.timeout);
-  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const timeoutMs = timeoutOf(options);
   const isList = Object.keys(changes).length === 0;
   const conninfo = conninfoOf(options);
   const { settings, warnings } = await (isList
     ? withSession(conninfo, (session) => withAnswers(session, 'set', (answers) => list(session, answers)))
     : onMaster(conninfo, (session) =>
-        withAnswers(session, 'set', (answers) => change(session, answers, changes, timeout.ms)),
+        withAnswers(session, 'set', (answers) => change(session, answers, changes, timeoutMs)),
       ));
   if (options.json === true)
     printJson({ settings, pending_restart: nodesIn(settings, 'pending-restart'), warnings });

@@ -3,8 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { BlockList, connect, createServer, isIP, type Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { isLoopback } from '../../../core/formats/conninfo-rules.js';
-import { refused } from '../clone/target.js';
-import { wrongUsage } from './options.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 
 const familyOf = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
 const interfaces = () => Object.values(networkInterfaces()).flatMap((list) => list ?? []);

@@ -9,7 +9,7 @@ import { namesGate, preloadSetting } from '../../../process/gate-library.js';
 import { knownNodes } from '../../../process/known-nodes.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { messageOf } from '../../../text/error-text.js';
-import { refused } from '../clone/target.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import {
   acceptsAtAll,
   addressOfHost,
@@ -27,13 +27,7 @@ import { gateAtRestartNote, planGate } from './gate-setting.js';
 import { lackingSettings, type MasterFacts, readMasterFacts } from './init-facts.js';
 import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
 import { finishNewServer, isVacant } from './new-server.js';
-import {
-  type NodeRequest,
-  nodeRequestOf,
-  type SettingValues,
-  type SetupOptions,
-  wrongUsage,
-} from './options.js';
+import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
 import { generatePassword, givenPassword, newPassfile, storedPassword, workerRole } from './password.js';
 import {

@@ -13,9 +13,8 @@ import {
   markedFiles,
 } from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
-import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
-import { refused } from '../clone/target.js';
 import { directoryAt } from './local-server.js';
 import { isRoot, ownerFor } from './owner.js';
 import { dryRunEnd } from './plan.js';

@@ -16,16 +16,10 @@ import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { setFileName } from '../../../settings/cluster/set-file.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 import { connect } from '../../connection/session.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
 import { type CloneSource, cloneSource } from '../clone/source.js';
-import {
-  type CloneTarget,
-  claimTarget,
-  cloneTarget,
-  programsFor,
-  refused,
-  refuseFullDisk,
-} from '../clone/target.js';
+import { type CloneTarget, claimTarget, cloneTarget, programsFor, refuseFullDisk } from '../clone/target.js';
 import {
   accepts,
   acceptsAtAll,
@@ -41,7 +35,7 @@ import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './join-
 import { differingFrom, lastValues, neededByWorkers, raisedLimits, sharedSettings } from './join-settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
 import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
-import { nodeRequestOf, type SettingValues, wrongUsage } from './options.js';
+import { nodeRequestOf, type SettingValues } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
 import { storedPassword } from './password.js';
 import { refuseBadSettings, socketFolder, weeklyLog, workerConninfo } from './server-settings.js';

@@ -10,17 +10,16 @@ import { applyDelayIn, applyDelaySetting } from '../../../process/apply-delay.js
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { formatDuration, parseDuration } from '../../../text/duration.js';
+import { call } from '../../connection/call.js';
 import type { Session } from '../../connection/session.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { identify } from '../clone/source.js';
 import { replayOf } from '../clone/streaming.js';
-import { type CloneTarget, refused } from '../clone/target.js';
-import { call } from '../nodes.js';
+import type { CloneTarget } from '../clone/target.js';
 import { type JoinOptions, type JoinSource, onPresentMaster, withPassword } from './join-source.js';
 import { type LocalServer, reloadServer } from './local-server.js';
 import { workerSteps } from './node-steps.js';
-import { wrongUsage } from './options.js';
 import type { Step } from './plan.js';
 
 export interface ReplicaPlan {

@@ -9,9 +9,9 @@ import {
 } from '../../../postgres/client/connection-parameters.js';
 import { fileSettingNameSql } from '../../../postgres/client/file-settings.js';
 import { ConnectionFailure, connect, type Session, withSession } from '../../connection/session.js';
-import { refused } from '../clone/target.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { type MasterRules, readRules } from './hba-rules.js';
-import { type SetupOptions, wrongUsage } from './options.js';
+import type { SetupOptions } from './options.js';
 import { askPassword, givenPassword, workerRole } from './password.js';
 
 export interface JoinOptions extends SetupOptions {

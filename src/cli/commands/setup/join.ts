@@ -14,7 +14,7 @@ import { claimDataDirectory, releaseDataDirectory } from '../../../process/singl
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { agrees } from '../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { cloneCommandOf } from '../clone/clone-command.js';
@@ -22,7 +22,6 @@ import { CopyDisplay } from '../clone/copy-display.js';
 import { KeptWal } from '../clone/kept-wal.js';
 import { copyStandby } from '../clone/standby-copy.js';
 import { replayOf, streamOn } from '../clone/streaming.js';
-import { refused } from '../clone/target.js';
 import { waitForVote } from '../nodes.js';
 import { withRulesOf } from './hba-rules.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';

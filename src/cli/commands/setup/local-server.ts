@@ -8,9 +8,9 @@ import { serverProcesses } from '../../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
 import { textOf } from '../../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { replayOf } from '../clone/streaming.js';
-import { refused } from '../clone/target.js';
 import type { SetupOptions } from './options.js';
 import { runningUnit, type Services, systemctl } from './services.js';
 

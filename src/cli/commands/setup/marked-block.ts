@@ -2,7 +2,7 @@
 import { chmodSync, chownSync, existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { replaceFile } from '../../../process/configuration-change.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
-import { refused } from '../clone/target.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { isRoot } from './owner.js';
 
 export const backupEnding = '.before-pgkeeper';

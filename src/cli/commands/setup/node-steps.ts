@@ -1,6 +1,7 @@
 /** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
+
+import { call } from '../../connection/call.js';
 import type { Session } from '../../connection/session.js';
-import { call } from '../nodes.js';
 import { setReplicationHost } from '../replication-host.js';
 import { type LocalServer, reloadServer, restartServer, startServer } from './local-server.js';
 import type { SettingValues, SetupOptions } from './options.js';

@@ -1,8 +1,9 @@
 /** The options that `init` and `join` share, and their validation. */
-import { isIP } from 'node:net';
+
 import { nodeNameProblem } from '../../../settings/check.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { timeoutOf } from '../nodes.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
+import { checkHost } from '../../terminal/host-option.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface SetupOptions {
   readonly dataDirectory: string;
@@ -30,18 +31,6 @@ export interface NodeRequest {
   /** The values of --set. */
   readonly settings: SettingValues;
   readonly timeoutMs: number;
-}
-
-export function wrongUsage(message: string, hints: readonly string[] = []): CommandFailure {
-  return new CommandFailure(exitCodes.usage, message, hints);
-}
-
-/** `what` names the flag or argument. */
-export function checkHost(what: string, host: string): void {
-  if (isIP(host) === 0 && !/^\w[\w.-]{0,252}$/.test(host))
-    throw wrongUsage(`${what} "${host}": give one IP address or host name`);
-  if (host === '0.0.0.0' || host === '::')
-    throw wrongUsage(`${what} ${host}: give the address at which the other nodes reach this one`);
 }
 
 export function nodeRequestOf(options: SetupOptions): NodeRequest {

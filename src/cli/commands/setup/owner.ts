@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import { type Owner, ownerOfServers } from '../../../process/default-owner.js';
 import { textOf } from '../../../process/text-of.js';
 import { ownCall, strangersHint } from '../../connection/server-owner.js';
-import { refused } from '../clone/target.js';
+import { refused } from '../../terminal/exit-codes.js';
 
 export interface ServerOwner extends Owner {
   readonly home: string;

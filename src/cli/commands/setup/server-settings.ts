@@ -10,8 +10,9 @@ import { textOf } from '../../../process/text-of.js';
 import { judge } from '../../../settings/check.js';
 import { formatSetFile, includeLine, setFileOf } from '../../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../../settings/sources.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
 import { blockIn, editFile, fileText, withBlock } from './marked-block.js';
-import { type SettingValues, wrongUsage } from './options.js';
+import type { SettingValues } from './options.js';
 import { giveTo, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 import { privateFolder } from './password.js';
 

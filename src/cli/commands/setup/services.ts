@@ -21,8 +21,8 @@ import {
   unitMark,
 } from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { shippedFile } from '../../terminal/version.js';
-import { refused } from '../clone/target.js';
 import { isRoot, type ServerOwner, succeedsAs } from './owner.js';
 import { type Ownership, ownershipFiles } from './ownership-units.js';
 import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';

@@ -5,7 +5,7 @@ import { clientConfigOf } from '../../../postgres/client/connect.js';
 import type { MigrationOptions } from '../../../postgres/registry/migrations.js';
 import { type DataDirectory, localConninfo } from '../../../process/data-directory.js';
 import { ConnectionFailure, connect, connectTimeoutMs, type Session } from '../../connection/session.js';
-import { refused } from '../clone/target.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { connectingAs, type ServerOwner } from './owner.js';
 
 export interface Login {

@@ -17,11 +17,10 @@ import { withoutSharedMarks } from '../../../settings/hba/shared-block.js';
 import { leavingWarnings, tryLogicalPoll, uninstallWarnings } from '../../cluster/frozen-slots.js';
 import type { Session } from '../../connection/session.js';
 import { confirm } from '../../terminal/confirmation.js';
-import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { guardAnswers } from '../check/guard.js';
-import { refused } from '../clone/target.js';
-import { timeoutOf } from '../nodes.js';
 import { removeGateFromFiles } from './gate-setting.js';
 import {
   leavingSteps,

@@ -2,12 +2,12 @@
  * `pgkeeper switchover`: asks the master's worker to hand over, and follows the request across the change of
  * master. It then waits for the former master, so that the next command on that host finds a running server.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { discardClient, openClient, queryWithDeadline } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
-import { parseDuration } from '../../../text/duration.js';
 import { pollAsked, pollCluster } from '../../cluster/cluster-poll.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { conninfoOf } from '../../connection/connection-options.js';
@@ -15,6 +15,7 @@ import { answerBoundMs, withSession } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { clientWarnings } from './client-rules.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
@@ -47,15 +48,14 @@ export async function runSwitchover(
   options: SwitchoverOptions,
 ): Promise<ExitCode> {
   const target = requestedTarget(argument, options.candidate);
-  const timeout = parseDuration(options.timeout);
-  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const timeoutMs = timeoutOf(options);
   if (options.dryRun === true) return rehearse(target, options);
-  const until = performance.now() + timeout.ms;
+  const until = performance.now() + timeoutMs;
   const { id, nodes, master, warnings } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;
     const warnings = [
       ...(await warnOfLostClients(conninfo, target)),
-      ...(await warnOfLostSlots(session, target, timeout.ms)),
+      ...(await warnOfLostSlots(session, target, timeoutMs)),
     ];
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>

@@ -15,7 +15,7 @@ import { sqlFailure } from '../../connection/sql-failure.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../nodes.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { linesOf, masterAlready, type Outlook, outlookOf } from './outlook.js';
 import { type Survey, surveyOf } from './survey.js';
 

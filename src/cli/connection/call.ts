@@ -1,0 +1,16 @@
+import type pg from 'pg';
+import { sqlFailure } from './sql-failure.js';
+
+/** `sql` names its result `done`. */
+export async function call(
+  client: pg.Client,
+  sql: string,
+  values: readonly unknown[] = [],
+): Promise<boolean> {
+  try {
+    const { rows } = await client.query<{ done: boolean }>(sql, [...values]);
+    return rows[0]?.done === true;
+  } catch (error) {
+    throw sqlFailure(error);
+  }
+}
