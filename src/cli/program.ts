@@ -179,7 +179,7 @@ function addNodes(program: Command, finish: Finish): void {
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
     .option('--password-file <file>', 'file with the password for that connection string');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
-    const { runAdd } = await import('./commands/nodes.js');
+    const { runAdd } = await import('./commands/nodes/nodes.js');
     finish(await runAdd('node', name, conninfo, options));
   });
   const remove = program
@@ -189,7 +189,7 @@ function addNodes(program: Command, finish: Finish): void {
     .argument('[name]', 'name of the node')
     .option('--seqno <number>', 'select the node by its seqno instead');
   addWaitOptions(remove).action(async (name: string | undefined, options) => {
-    const { runDelNode } = await import('./commands/nodes.js');
+    const { runDelNode } = await import('./commands/nodes/nodes.js');
     finish(await runDelNode(name, options));
   });
 }
@@ -206,7 +206,7 @@ function addWitnesses(program: Command, finish: Finish): void {
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
     .option('--password-file <file>', 'file with the password for that connection string');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
-    const { runAdd } = await import('./commands/nodes.js');
+    const { runAdd } = await import('./commands/nodes/nodes.js');
     finish(await runAdd('witness', name, conninfo, options));
   });
   const remove = program
@@ -215,7 +215,7 @@ function addWitnesses(program: Command, finish: Finish): void {
     .description('Remove a witness from the registry. Run it on any node.')
     .argument('<name>', 'name of the witness');
   addWaitOptions(remove).action(async (name: string, options) => {
-    const { runDelWitness } = await import('./commands/nodes.js');
+    const { runDelWitness } = await import('./commands/nodes/nodes.js');
     finish(await runDelWitness(name, options));
   });
 }
@@ -340,7 +340,7 @@ function addUri(program: Command, finish: Finish): void {
     .option('--with-password', 'include the password that this command connected with')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runUri } = await import('./commands/uri.js');
+      const { runUri } = await import('./commands/uri/uri.js');
       finish(await runUri(options));
     });
 }

@@ -5,19 +5,19 @@
 import { onMaster } from '../cluster/on-master.js';
 import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { printJson, say } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
 import {
   checkNewServer,
   finish,
   type NodeOptions,
   otherKindHint,
   showNotices,
-  waitForVote,
   warnAfterRemoval,
   warnOfLeftSlots,
-} from './nodes.js';
+} from '../requests/membership.js';
+import { waitForVote } from '../requests/vote-wait.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { printJson, say } from '../terminal/output.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 
 export interface ReplicaOptions extends ConnectionOptions {
   readonly json?: boolean;

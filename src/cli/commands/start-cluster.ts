@@ -14,10 +14,10 @@ import { localDirectory } from '../cluster/server-down.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { ownCall, strangersHint } from '../connection/server-owner.js';
 import { ConnectionFailure, withSession } from '../connection/session.js';
+import { newToken } from '../requests/node-sessions.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, say } from '../terminal/output.js';
 import { timeoutOf } from '../terminal/timeout-option.js';
-import { newToken } from './restart/nodes.js';
 import { masterProblem, standbyProblem } from './restart/readiness.js';
 
 export interface StartOptions extends ConnectionOptions {

@@ -12,13 +12,13 @@ import { loginOnMaster } from '../cluster/master-login.js';
 import { onMaster } from '../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
+import { answerWithinMs, Nodes, newToken } from '../requests/node-sessions.js';
+import { pauseCluster } from '../requests/pause.js';
+import { readConfiguration } from '../requests/pending-configuration.js';
 import { confirm } from '../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../terminal/output.js';
 import { timeoutOf } from '../terminal/timeout-option.js';
-import { pauseCluster } from './pause.js';
-import { readConfiguration } from './restart/configuration.js';
-import { answerWithinMs, Nodes, newToken } from './restart/nodes.js';
 
 export interface StopOptions extends ConnectionOptions {
   readonly yes?: boolean;

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { openClient, queryWithDeadline } from '../../postgres/client/connect.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { messageOf } from '../../text/error-text.js';
-import { untilFinished } from '../commands/switchover/switchover.js';
+import { untilFinished } from '../requests/switchover-request.js';
 
 /** Includes the preceding checkpoint, which may take long. systemd waits 90 s by default. */
 const boundMs = 80_000;

@@ -12,8 +12,8 @@ import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
 import { pollLogical, slotRisks } from '../cluster/logical-findings.js';
-import { untilFinished } from '../commands/switchover/switchover.js';
 import { type Session, withSession } from '../connection/session.js';
+import { untilFinished } from '../requests/switchover-request.js';
 import { handoverTarget } from './handover-target.js';
 import type { HostWatch } from './host-watch.js';
 

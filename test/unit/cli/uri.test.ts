@@ -1,7 +1,12 @@
 /** The two forms of `pgkeeper uri`, and its invalid options. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { jdbcUrl, libpqUri, type UriParts, unknownToJdbc } from '../../../src/cli/commands/uri-formats.js';
+import {
+  jdbcUrl,
+  libpqUri,
+  type UriParts,
+  unknownToJdbc,
+} from '../../../src/cli/commands/uri/uri-formats.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { failed } from '../../support/outcomes.js';
 

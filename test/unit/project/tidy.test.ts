@@ -61,7 +61,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     ' ',
   ),
   postgres: 'client registry voting upkeep reports'.split(' '),
-  cli: 'terminal connection cluster commands daemon .'.split(' '),
+  cli: 'terminal connection cluster requests standby host commands daemon .'.split(' '),
 };
 
 function folderOf(path: string): string {

@@ -5,9 +5,9 @@ import { removeRulesTrial, storeRules } from '../../../postgres/registry/hba.js'
 import type { HbaVerdict } from '../../../settings/hba/report.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';
+import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../../requests/node-answers.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
-import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../set/node-answers.js';
 import { whySilent } from './outcome.js';
 
 export interface Checked {

@@ -6,10 +6,10 @@
  * standby and had at least the old value. For lowered limits the master is therefore restarted in place,
  * before the standbys.
  */
-import { standbyLimits } from '../../../process/standby-limits.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 
-export type Limits = Readonly<Record<string, number>>;
+import { standbyLimits } from '../../../process/standby-limits.js';
+import type { Limits } from '../../requests/pending-configuration.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 
 /** A running node. */
 export interface NodeFacts {

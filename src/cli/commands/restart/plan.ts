@@ -7,12 +7,12 @@ import { isReplaced } from '../../cluster/host-findings.js';
 import { loginOnMaster } from '../../cluster/master-login.js';
 import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
+import { answerWithinMs, Nodes } from '../../requests/node-sessions.js';
+import { type Configuration, readConfiguration } from '../../requests/pending-configuration.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { rehearsalOf } from '../switchover/rehearsal.js';
-import { type Configuration, readConfiguration } from './configuration.js';
-import { answerWithinMs, Nodes } from './nodes.js';
 import { type NodeFacts, restartOrder, type Step } from './order.js';
 import {
   commitsWaitFor,

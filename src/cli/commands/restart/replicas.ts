@@ -2,10 +2,10 @@
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
 import { withSession } from '../../connection/session.js';
+import type { Limits } from '../../requests/pending-configuration.js';
+import { readConfiguration } from '../../requests/pending-configuration.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
-import { readConfiguration } from './configuration.js';
-import type { Limits } from './order.js';
 
 /** `next` are the limits of the master after the restart. A replica with a lower one pauses its replay. */
 export async function refuseLowReplicas({ replicas = [] }: ClusterPoll, next: Limits): Promise<void> {

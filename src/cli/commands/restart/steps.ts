@@ -7,12 +7,12 @@ import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
+import { type Nodes, newToken } from '../../requests/node-sessions.js';
+import { readConfiguration } from '../../requests/pending-configuration.js';
+import { saidOnce, untilFinished } from '../../requests/switchover-request.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { rehearsalOf } from '../switchover/rehearsal.js';
-import { saidOnce, untilFinished } from '../switchover/switchover.js';
-import { readConfiguration } from './configuration.js';
-import { type Nodes, newToken } from './nodes.js';
 import type { Step } from './order.js';
 import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem, stepProblem } from './readiness.js';
 

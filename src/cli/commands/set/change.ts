@@ -1,8 +1,6 @@
-/** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
 import { randomUUID } from 'node:crypto';
 import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
 import {
-  beginSetting,
   type Changes,
   readStoredSettings,
   storeChanges,
@@ -10,19 +8,11 @@ import {
 } from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
 import { formatDuration } from '../../../text/duration.js';
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
+import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../../requests/node-answers.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
-import {
-  type Answers,
-  byMessage,
-  type ChangingCommand,
-  type NodeAnswer,
-  type NodeAnswers,
-} from './node-answers.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
 import { retakeVotes } from './retake-votes.js';
 import {
@@ -41,19 +31,6 @@ export interface Change {
   readonly changes: Changes;
   /** The longest wait for the workers, in each step. */
   readonly timeoutMs: number;
-}
-
-/** Refuses a standby, and a second command at the same time. */
-export async function beginChange(
-  { client }: Session,
-  cluster: ClusterPoll,
-  command: ChangingCommand,
-): Promise<void> {
-  if ((await readStoredSettings(client)).replayedUntil !== null) throw notOnStandby(cluster, command);
-  if (!(await beginSetting(client)))
-    throw new CommandFailure(exitCodes.refused, 'another pgkeeper set or pgkeeper hba is running', [
-      'Try again when it has ended.',
-    ]);
 }
 
 /** Returns warnings. */

@@ -14,7 +14,7 @@ import {
 } from '../../cluster/cluster-poll.js';
 import { isVoteLockSql } from '../../cluster/obstacle-facts.js';
 import { quorumOf } from '../../cluster/quorum.js';
-import type { NodeAnswers } from './node-answers.js';
+import type { NodeAnswers } from '../../requests/node-answers.js';
 
 const endHolderSql = `select pg_terminate_backend(l.pid, 1000) as ended from pg_locks l join pg_stat_activity a using (pid)
   where l.granted and l.mode = 'ExclusiveLock' and ${isVoteLockSql('$1')} and ${isWorkerSessionSql}`;

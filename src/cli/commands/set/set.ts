@@ -9,13 +9,13 @@ import {
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { type Session, withSession } from '../../connection/session.js';
+import { beginChange, type NodeAnswers, withAnswers } from '../../requests/node-answers.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { changesOf } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
-import { beginChange, makeChange } from './change.js';
-import { type NodeAnswers, withAnswers } from './node-answers.js';
+import { makeChange } from './change.js';
 import { nodesIn, outcomeLines, outcomesOf, type SettingOutcome } from './outcome.js';
 
 export interface SetOptions extends ConnectionOptions {

@@ -3,16 +3,15 @@
  * master. It then waits for the former master, so that the next command on that host finds a running server.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
-import type pg from 'pg';
 import { replicaNamed } from '../../../core/model/replicas.js';
-import { discardClient, openClient, queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
 import { pollAsked, pollCluster } from '../../cluster/cluster-poll.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { conninfoOf } from '../../connection/connection-options.js';
 import { answerBoundMs, withSession } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
+import { type RequestRow, saidOnce, untilFinished } from '../../requests/switchover-request.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
@@ -21,13 +20,6 @@ import { clientWarnings } from './client-rules.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
 import { warnOfLostSlots } from './logical-slots.js';
 import { rehearsalOf, rehearse, type SwitchoverOptions } from './rehearsal.js';
-
-export interface RequestRow {
-  readonly id: number;
-  readonly target: string | null;
-  readonly state: string;
-  readonly reason: string;
-}
 
 interface NodeRow extends FormerMaster {
   readonly is_master: boolean;
@@ -106,63 +98,6 @@ function tellIfInterrupted(id: number): () => void {
   return () => process.off('SIGINT', tell);
 }
 
-const pollMs = 100;
-/** The timeout for connecting and for each query. When it expires, the next server is tried. */
-const silentMs = 2000;
-
-/** Polls the request on whichever server is master. Returns null if it has not finished in time. */
-export async function untilFinished(
-  conninfos: readonly string[],
-  id: number,
-  timeoutMs: number,
-  tell: (line: string) => void = say,
-): Promise<RequestRow | null> {
-  const until = performance.now() + timeoutMs;
-  let session: pg.Client | null = null;
-  let place = 0;
-  let said = '';
-  try {
-    while (performance.now() < until) {
-      try {
-        session ??= await openClient(conninfos[place] ?? '', {
-          applicationName: 'pgkeeper',
-          connectTimeoutMs: silentMs,
-        });
-        const request = await readRequest(session, id, Math.min(silentMs, answerBoundMs(until)));
-        if (request !== null && request.state !== said) {
-          said = request.state;
-          if (!isFinished(said)) tell(`${said}: ${request.reason || 'the worker has not started on it yet'}`);
-        }
-        if (request !== null && isFinished(request.state)) return request;
-        if (request !== null) {
-          await delay(pollMs);
-          continue;
-        }
-      } catch {
-        // This server is stopped or still starting: try the next one.
-      }
-      if (session !== null) discardClient(session);
-      session = null;
-      place = (place + 1) % conninfos.length;
-      await delay(pollMs / 2);
-    }
-    return null;
-  } finally {
-    if (session !== null) discardClient(session);
-  }
-}
-
-function isFinished(state: string): boolean {
-  return /^(done|failed|refused|timed-out)$/.test(state);
-}
-
-/** Returns null on a standby, whose copy of the request may be stale. */
-async function readRequest(client: pg.Client, id: number, deadlineMs: number): Promise<RequestRow | null> {
-  const sql = `select id::int as id, target, state, reason from pgkeeper.requests where id = $1 and not pg_is_in_recovery()`;
-  const [row] = (await queryWithDeadline(client, sql, [id], deadlineMs)).rows as RequestRow[];
-  return row ?? null;
-}
-
 async function finish(
   request: RequestRow | null,
   id: number,
@@ -196,13 +131,6 @@ async function finish(
   throw new CommandFailure(code, `switchover ${state}: ${reason}`, [
     'pgkeeper switchover --dry-run shows every check; pgkeeper events shows what happened.',
   ]);
-}
-
-/**
- * Removes repeated reasons. Without a target, a reason that applies to all standbys is given once for each.
- */
-export function saidOnce(reason: string): string {
-  return [...new Set(reason.split('; '))].join('; ');
 }
 
 /** Waits for the former master. The switchover has succeeded whether or not that server comes back. */

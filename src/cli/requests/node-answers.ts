@@ -1,12 +1,17 @@
 /** Asks every node what its worker has checked and applied, through the registered conninfos. */
+
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasFlushed } from '../../../core/model/types.js';
-import { classifyFailure } from '../../../postgres/client/failure.js';
-import { KeptSession } from '../../../postgres/client/kept-session.js';
-import { unavailableBy } from '../../../postgres/client/optional-objects.js';
-import { readServerFile } from '../../../postgres/registry/cluster-settings.js';
-import { parseReport, reportFileName, type SetReport } from '../../../settings/cluster/report.js';
-import { type HbaReport, hbaReportFileName } from '../../../settings/hba/report.js';
+import { hasFlushed } from '../../core/model/types.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { unavailableBy } from '../../postgres/client/optional-objects.js';
+import {
+  beginSetting,
+  readServerFile,
+  readStoredSettings,
+} from '../../postgres/registry/cluster-settings.js';
+import { parseReport, reportFileName, type SetReport } from '../../settings/cluster/report.js';
+import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
 import {
   answered,
   type ClusterPoll,
@@ -14,13 +19,14 @@ import {
   pollCluster,
   serverPollDeadlineMs,
   workerStateOf,
-} from '../../cluster/cluster-poll.js';
-import { strictWaitOf } from '../../cluster/durability.js';
-import type { Answered } from '../../cluster/server-poll.js';
-import { failureText } from '../../connection/failure-text.js';
-import type { Session } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+} from '../cluster/cluster-poll.js';
+import { strictWaitOf } from '../cluster/durability.js';
+import { notOnStandby } from '../cluster/on-master.js';
+import type { Answered } from '../cluster/server-poll.js';
+import { failureText } from '../connection/failure-text.js';
+import type { Session } from '../connection/session.js';
+import { sqlFailure } from '../connection/sql-failure.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 
 export interface NodeAnswer {
   readonly name: string;
@@ -153,4 +159,17 @@ function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): st
   // The change may be the one that ends the wait, so the standby that causes it must not hold the change up.
   const isAwaited = sawStrictWait && !hasFlushed(sender, source.received);
   return isAwaited ? 'has not received all WAL of the master' : null;
+}
+
+/** Refuses a standby, and a second command at the same time. */
+export async function beginChange(
+  { client }: Session,
+  cluster: ClusterPoll,
+  command: ChangingCommand,
+): Promise<void> {
+  if ((await readStoredSettings(client)).replayedUntil !== null) throw notOnStandby(cluster, command);
+  if (!(await beginSetting(client)))
+    throw new CommandFailure(exitCodes.refused, 'another pgkeeper set or pgkeeper hba is running', [
+      'Try again when it has ended.',
+    ]);
 }

@@ -1,13 +1,13 @@
-/** The connections of a restart. Every server goes down at some point, so none of them is relied on. */
+/** The connections of a restart or a stop. Every server goes down at some point, so none of them is relied on. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
-import { KeptSession } from '../../../postgres/client/kept-session.js';
-import { type RestartAnswer, readAnswer, sendRequest } from '../../../postgres/reports/restart-request.js';
-import { restartLockClass } from '../../../postgres/voting/operator-lock.js';
-import { type ClusterPoll, pollCluster } from '../../cluster/cluster-poll.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { type RestartAnswer, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
+import { restartLockClass } from '../../postgres/voting/operator-lock.js';
+import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 
 const deadlineMs = 3000;
 /** A worker looks for requests at least every 3 s, unless its upkeep is busy. */

@@ -1,14 +1,15 @@
 /** Reads what a restart of one server would change, and what would keep that server from starting. */
 import type pg from 'pg';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
-import { fileSettingNameSql } from '../../../postgres/client/file-settings.js';
-import { mayRestartSql } from '../../../postgres/reports/restart-request.js';
-import { standbyLimits } from '../../../process/standby-limits.js';
-import { messageOf } from '../../../text/error-text.js';
-import { parseInteger } from '../../../text/setting-values.js';
-import { grantsHint } from '../../connection/sql-failure.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import type { Limits } from './order.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
+import { mayRestartSql } from '../../postgres/reports/restart-request.js';
+import { standbyLimits } from '../../process/standby-limits.js';
+import { messageOf } from '../../text/error-text.js';
+import { parseInteger } from '../../text/setting-values.js';
+import { grantsHint } from '../connection/sql-failure.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+
+export type Limits = Readonly<Record<string, number>>;
 
 export interface Configuration {
   /** The settings that wait for a restart. */

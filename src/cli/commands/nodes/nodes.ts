@@ -1,0 +1,110 @@
+/**
+ * `pgkeeper add-node`, `del-node`, `add-witness` and `del-witness`. Each calls the registry's function, and
+ * then waits until the master's worker has changed the voters. Only then does the node or witness gain or
+ * lose its vote.
+ */
+
+import type pg from 'pg';
+import { onMaster } from '../../cluster/on-master.js';
+import { call } from '../../connection/call.js';
+import { conninfoOf } from '../../connection/connection-options.js';
+import type { Session } from '../../connection/session.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import {
+  checkNewServer,
+  finish,
+  type NodeOptions,
+  otherKindHint,
+  showNotices,
+  type VoterKind,
+  warnAfterRemoval,
+  warnOfLeftSlots,
+} from '../../requests/membership.js';
+import { waitForVote } from '../../requests/vote-wait.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
+import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
+
+export async function runAdd(
+  kind: VoterKind,
+  name: string,
+  given: string,
+  options: NodeOptions & PasswordOptions,
+): Promise<ExitCode> {
+  checkNewServer(kind, name, given);
+  const conninfo = withPasswordOfFile(given, options);
+  const timeoutMs = timeoutOf(options);
+  const add = async ({ client }: Session): Promise<ExitCode> => {
+    showNotices(client);
+    await registerWithPrompt(name, conninfo, options, (whole) =>
+      call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, whole]),
+    );
+    const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
+    return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
+  };
+  // A new standby is not registered yet. add_node refuses a server that does not stream from the master.
+  return onMaster(conninfoOf(options), add, { allowsUnregistered: kind === 'node' });
+}
+
+export interface DelNodeOptions extends NodeOptions {
+  readonly seqno?: string;
+}
+
+export async function runDelNode(name: string | undefined, options: DelNodeOptions): Promise<ExitCode> {
+  if ((name === undefined) === (options.seqno === undefined))
+    throw new CommandFailure(exitCodes.usage, 'give the name of the node, or its number with --seqno');
+  if (options.seqno !== undefined && !/^\d{1,9}$/.test(options.seqno))
+    throw new CommandFailure(exitCodes.usage, `--seqno ${options.seqno}: not a number`);
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async (session) => {
+    const { client } = session;
+    const node = name ?? (await nameOf(client, Number(options.seqno)));
+    const removed =
+      node !== undefined && (await call(client, 'select pgkeeper.del_node($1::text) as done', [node]));
+    if (!removed || node === undefined) {
+      const wanted = name ?? `seqno ${options.seqno}`;
+      throw new CommandFailure(exitCodes.usage, `no node is registered as ${wanted}`, [
+        await otherKindHint(client, node),
+      ]);
+    }
+    const waited = options.wait ? await waitForVote(client, node, false, timeoutMs) : 'not-waited';
+    const code = finish({ node, registered: false, voting: waited !== 'done' }, waited, options);
+    await warnAfterRemoval(session);
+    await warnOfLeftSlots(session, node);
+    return code;
+  });
+}
+
+export async function runDelWitness(name: string, options: NodeOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  return onMaster(conninfoOf(options), async (session) => {
+    const { client } = session;
+    if (!(await call(client, 'select pgkeeper.del_witness($1) as done', [name])))
+      throw new CommandFailure(exitCodes.usage, `no witness is registered as ${name}`, [
+        await otherKindHint(client, name),
+      ]);
+    const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
+    const code = finish({ node: name, registered: false, voting: waited !== 'done' }, waited, options);
+    await warnAfterRemoval(session);
+    const { rows } = await client.query<{ id: string }>(
+      'select system_identifier::text as id from pg_control_system()',
+    );
+    say(
+      `the witness still has a copy of the conninfos; to remove it, run there: DELETE FROM pgkeeper_witness.kept WHERE system_identifier = '${rows[0]?.id}'`,
+    );
+    return code;
+  });
+}
+
+async function nameOf(client: pg.Client, seqno: number): Promise<string | undefined> {
+  try {
+    const { rows } = await client.query<{ name: string }>(
+      'select name from pgkeeper.node_info where seqno = $1',
+      [seqno],
+    );
+    return rows[0]?.name;
+  } catch (error) {
+    throw sqlFailure(error);
+  }
+}
