@@ -9,9 +9,9 @@ import type { ClusterPoll } from '../cluster/cluster-poll.js';
 import { statusOf } from '../commands/status.js';
 import { type NodeAddress, readDeadlineMs, readFromAny } from './any-node.js';
 import { type ClusterSnapshot, snapshotKeepMs } from './cluster-snapshot.js';
-import type { RouteSources } from './http-routes.js';
 import { patroniCluster } from './patroni-cluster.js';
 import { patroniHistory } from './patroni-history.js';
+import type { RouteSources } from './route-sources.js';
 
 /** /patroni waits this long for the local server, and then answers without the details. */
 const detailsMs = 1000;

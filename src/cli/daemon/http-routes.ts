@@ -1,25 +1,16 @@
 /** Every path of the HTTP listener, wired to its source. */
-import type { DecisionTally } from '../../http/metrics/decision-tally.js';
+
 import { metricsRoute } from '../../http/metrics/metrics-route.js';
 import { roleChecks } from '../../http/role-checks.js';
-import type { NodeSource, Routes } from '../../http/route.js';
-import type { HostCondition } from '../../postgres/reports/host-notices.js';
+import type { Routes } from '../../http/route.js';
 import { serverFiguresReader } from '../../postgres/upkeep/server-figures.js';
-import type { Settings } from '../../settings/settings.js';
 import type { NodeAddress } from './any-node.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { ClusterSnapshot } from './cluster-snapshot.js';
 import { dashboardRoutes } from './dashboard/routes.js';
+import type { RouteSources } from './route-sources.js';
 
 export { listen } from '../../http/listener.js';
-
-export interface RouteSources extends NodeSource {
-  readonly settings: () => Settings;
-  readonly tally: DecisionTally;
-  readonly hostConditions: () => readonly HostCondition[];
-  /** The other registered nodes, those that answer first. */
-  readonly otherNodes: () => readonly NodeAddress[];
-}
 
 export function routesOf(sources: RouteSources): Routes {
   const snapshot = new ClusterSnapshot(() => serversOf(sources));

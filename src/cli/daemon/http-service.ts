@@ -7,7 +7,7 @@ import type { Listener, ListenerOptions } from '../../http/listener.js';
 import type { Routes } from '../../http/route.js';
 import type { Logger } from '../../logging.js';
 import { messageOf } from '../../text/error-text.js';
-import type { RouteSources } from './http-routes.js';
+import type { RouteSources } from './route-sources.js';
 
 const retryMs = 1000;
 

@@ -5,7 +5,7 @@ import { jsonAnswer, type Route, type Routes, textAnswer } from '../../../http/r
 import { sharedRead } from '../../../http/shared-read.js';
 import type { NodeAddress } from '../any-node.js';
 import type { ClusterSnapshot, Snapshot } from '../cluster-snapshot.js';
-import type { RouteSources } from '../http-routes.js';
+import type { RouteSources } from '../route-sources.js';
 import { overviewOf } from './overview.js';
 import { changesFrom, lagFrom } from './records.js';
 

@@ -1,0 +1,14 @@
+/** What the routes of the HTTP listener read from the worker. */
+import type { DecisionTally } from '../../http/metrics/decision-tally.js';
+import type { NodeSource } from '../../http/route.js';
+import type { HostCondition } from '../../postgres/reports/host-notices.js';
+import type { Settings } from '../../settings/settings.js';
+import type { NodeAddress } from './any-node.js';
+
+export interface RouteSources extends NodeSource {
+  readonly settings: () => Settings;
+  readonly tally: DecisionTally;
+  readonly hostConditions: () => readonly HostCondition[];
+  /** The other registered nodes, those that answer first. */
+  readonly otherNodes: () => readonly NodeAddress[];
+}
