@@ -87,3 +87,6 @@ export function dropMissingGate(
   changeConfiguration(join(dataDirectory, 'postgresql.auto.conf'), { [preloadSetting]: others });
   return { code: 'gate-missing', details: {} };
 }
+
+export const gateMissingNote =
+  'pg_keeper.so is not installed on this host, so it is left out of shared_preload_libraries: this server has no commit gate';

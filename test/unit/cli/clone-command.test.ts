@@ -1,7 +1,7 @@
 /** Which clone_command `clone` and `join` use. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cloneCommandOf } from '../../../src/cli/commands/clone/clone-command.js';
+import { cloneCommandOf } from '../../../src/cli/standby/clone-command.js';
 import type { FileEntry } from '../../../src/process/configuration-file.js';
 
 const source = { cloneCommand: 'of the source' };

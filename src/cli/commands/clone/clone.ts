@@ -5,16 +5,16 @@
 import { rmSync } from 'node:fs';
 import { targetOf } from '../../../postgres/client/connect.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
+import { CopyDisplay } from '../../standby/copy-display.js';
+import { KeptWal } from '../../standby/kept-wal.js';
+import { upstreamOf } from '../../standby/source.js';
+import { copyStandby } from '../../standby/standby-copy.js';
+import type { CloneTarget } from '../../standby/target.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
-import { CopyDisplay } from './copy-display.js';
-import { KeptWal } from './kept-wal.js';
 import type { CloneOptions } from './options.js';
 import { prepareClone } from './preparation.js';
 import { type Registered, registerClone } from './register.js';
-import { upstreamOf } from './source.js';
-import { copyStandby } from './standby-copy.js';
-import type { CloneTarget } from './target.js';
 
 export async function runClone(options: CloneOptions): Promise<ExitCode> {
   const ready = await prepareClone(options);

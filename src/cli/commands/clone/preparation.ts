@@ -10,25 +10,30 @@ import { lastValue } from '../../../process/configuration-file.js';
 import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
 import { nodeNameProblem } from '../../../settings/check.js';
 import { connect } from '../../connection/session.js';
+import { cloneCommandOf } from '../../standby/clone-command.js';
+import { type CopyConfiguration, refuseDeafCopy, refuseLowLimits } from '../../standby/limits.js';
+import {
+  type CloneSource,
+  cloneSource,
+  isOldNode,
+  keepsConfiguration,
+  withDatabase,
+} from '../../standby/source.js';
+import type { Plan } from '../../standby/standby-copy.js';
+import {
+  type CloneTarget,
+  claimTarget,
+  cloneTarget,
+  programsFor,
+  refuseFullDisk,
+} from '../../standby/target.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { Refusals } from '../../terminal/refusals.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
-import { cloneCommandOf } from './clone-command.js';
-import { type CopyConfiguration, refuseDeafCopy, refuseLowLimits } from './limits.js';
 import { falseNameProblem, takenNameProblem } from './name.js';
 import type { CloneOptions } from './options.js';
 import { findRegistrationTrouble } from './register.js';
-import { type CloneSource, cloneSource, isOldNode, keepsConfiguration, withDatabase } from './source.js';
-import { type CloneTarget, claimTarget, cloneTarget, programsFor, refuseFullDisk } from './target.js';
-
-export interface Plan {
-  readonly checkpoint: 'fast' | 'spread';
-  readonly slot: string | null;
-  readonly rateLimit: string | null;
-  readonly tablespaces: readonly string[];
-  readonly settings: Readonly<Record<string, string>>;
-}
 
 export interface PreparedClone {
   readonly target: CloneTarget;

@@ -16,14 +16,14 @@ import { conninfoProblem } from '../../connection/connection-options.js';
 import { connect, type Session, withSession } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { type Waited, waitForVote } from '../../requests/vote-wait.js';
+import { type CloneSource, primaryConninfo, upstreamOf } from '../../standby/source.js';
+import { replayOf, streamOn, untilStreaming } from '../../standby/streaming.js';
+import type { CloneTarget } from '../../standby/target.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import type { Refusals } from '../../terminal/refusals.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import type { CloneOptions } from './options.js';
-import { type CloneSource, primaryConninfo, upstreamOf } from './source.js';
-import { replayOf, streamOn, untilStreaming } from './streaming.js';
-import type { CloneTarget } from './target.js';
 
 export interface RegisterRequest {
   readonly source: CloneSource;

@@ -30,10 +30,10 @@ import { messageOf } from '../../../text/error-text.js';
 import { withOwnPassword } from '../../connection/connection-options.js';
 import { withSession } from '../../connection/session.js';
 import { usableSettings } from '../../connection/usable-settings.js';
+import { replayOf } from '../../standby/streaming.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
-import { replayOf } from '../clone/streaming.js';
 import { delayAt, suspendDelay } from './delay.js';
 import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
 

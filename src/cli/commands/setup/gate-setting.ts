@@ -1,9 +1,11 @@
 /** How `init` and `join` put the commit gate into shared_preload_libraries, and how `uninstall` takes it out. */
+
 import { basename, join } from 'node:path';
 import { settingLine } from '../../../process/configuration-change.js';
 import type { FileEntry } from '../../../process/configuration-file.js';
 import {
   gateLibrary,
+  gateMissingNote,
   namesGate,
   preloadSetting,
   withGate,
@@ -28,9 +30,6 @@ export interface GatePlan {
 
 export const gateAtRestartNote =
   'the commit gate starts with the next restart of this server; once all nodes have joined, run pgkeeper restart --pending';
-
-export const gateMissingNote =
-  'pg_keeper.so is not installed on this host, so it is left out of shared_preload_libraries: this server has no commit gate';
 
 /** `lines` are those of the server's configuration files, and `given` the settings that will override them. */
 export function planGate(

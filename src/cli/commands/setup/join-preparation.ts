@@ -16,10 +16,16 @@ import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { setFileName } from '../../../settings/cluster/set-file.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 import { connect } from '../../connection/session.js';
+import { type CloneSource, cloneSource } from '../../standby/source.js';
+import {
+  type CloneTarget,
+  claimTarget,
+  cloneTarget,
+  programsFor,
+  refuseFullDisk,
+} from '../../standby/target.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
-import { type CloneSource, cloneSource } from '../clone/source.js';
-import { type CloneTarget, claimTarget, cloneTarget, programsFor, refuseFullDisk } from '../clone/target.js';
 import {
   accepts,
   acceptsAtAll,

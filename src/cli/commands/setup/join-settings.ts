@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import type { FileEntry } from '../../../process/configuration-file.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { setFileName } from '../../../settings/cluster/set-file.js';
-import type { Limit } from '../clone/limits.js';
+import type { Limit } from '../../standby/limits.js';
 import type { FileSetting } from './join-source.js';
 import type { SettingValues } from './options.js';
 import { workersOverrides } from './server-settings.js';

@@ -7,10 +7,10 @@ import { learnLogFile, runningPostmaster } from '../../../process/log-file.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
 import { textOf } from '../../../process/text-of.js';
+import { replayOf } from '../../standby/streaming.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
-import { replayOf } from '../clone/streaming.js';
 import type { SetupOptions } from './options.js';
 import { runningUnit, type Services, systemctl } from './services.js';
 

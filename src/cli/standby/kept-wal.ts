@@ -1,5 +1,5 @@
 /**
- * `pgkeeper clone --register`: retains the WAL that the new standby will need. The standby first replays
+ * Retains the WAL that the new standby will need. The standby first replays
  * everything written during the copy, which can take hours, and streams only then. By that time pg_basebackup
  * has released its slot. A session on the upstream server therefore holds a temporary slot, which disappears
  * with the session however this command ends.
@@ -7,16 +7,16 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type pg from 'pg';
-import { formatLsn, type Lsn } from '../../../core/formats/lsn.js';
-import { queryWithDeadline, targetOf } from '../../../postgres/client/connect.js';
-import { classifyFailure } from '../../../postgres/client/failure.js';
-import { KeptSession } from '../../../postgres/client/kept-session.js';
-import { insideCopy } from '../../../process/copy/base-copy.js';
-import { copyFolderOf } from '../../../process/copy/unfinished-data.js';
-import { writtenSegments } from '../../../process/copy/wal-files.js';
-import { failureText } from '../../connection/failure-text.js';
-import { refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
+import { queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { insideCopy } from '../../process/copy/base-copy.js';
+import { copyFolderOf } from '../../process/copy/unfinished-data.js';
+import { writtenSegments } from '../../process/copy/wal-files.js';
+import { failureText } from '../connection/failure-text.js';
+import { refused } from '../terminal/exit-codes.js';
+import { say } from '../terminal/output.js';
 
 const boundMs = 10_000;
 /** The slot advances with the copy, so that the upstream server retains no more WAL than necessary. */

@@ -2,18 +2,16 @@
 
 import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { withClient } from '../../../postgres/client/connect.js';
-import { shortRetryInterval } from '../../../postgres/voting/observation.js';
-import { changeConfiguration, replaceFile } from '../../../process/configuration-change.js';
-import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
-import { type CopyOutcome, copyFrom } from '../../../process/copy/base-copy.js';
-import { dropMissingGate, settingsInFiles } from '../../../process/gate-library.js';
-import { serverEnvironment, withoutRecoveryTarget } from '../../../process/start-configuration.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
-import { gateMissingNote } from '../setup/gate-setting.js';
+import { withClient } from '../../postgres/client/connect.js';
+import { shortRetryInterval } from '../../postgres/voting/observation.js';
+import { changeConfiguration, replaceFile } from '../../process/configuration-change.js';
+import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
+import { type CopyOutcome, copyFrom } from '../../process/copy/base-copy.js';
+import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
+import { serverEnvironment, withoutRecoveryTarget } from '../../process/start-configuration.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+import { say } from '../terminal/output.js';
 import type { CopyDisplay } from './copy-display.js';
-import type { Plan } from './preparation.js';
 import {
   type CloneSource,
   isOldNode,
@@ -23,6 +21,14 @@ import {
   upstreamOf,
 } from './source.js';
 import type { CloneTarget } from './target.js';
+
+export interface Plan {
+  readonly checkpoint: 'fast' | 'spread';
+  readonly slot: string | null;
+  readonly rateLimit: string | null;
+  readonly tablespaces: readonly string[];
+  readonly settings: Readonly<Record<string, string>>;
+}
 
 export interface CopyPlan extends Plan {
   readonly name: string;

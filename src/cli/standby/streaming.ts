@@ -1,12 +1,12 @@
 /**
- * `pgkeeper clone --register`: waits until the new standby streams. It first replays what was written during
+ * Waits until the new standby streams. It first replays what was written during
  * the copy, however long that takes.
  */
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
-import type { KeptSession } from '../../../postgres/client/kept-session.js';
-import { serverProcesses } from '../../../process/processes.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { type Patience, whileItGetsOn } from '../../terminal/patience.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import type { KeptSession } from '../../postgres/client/kept-session.js';
+import { serverProcesses } from '../../process/processes.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+import { type Patience, whileItGetsOn } from '../terminal/patience.js';
 
 const boundMs = 10_000;
 const pollMs = 100;

@@ -1,23 +1,23 @@
 /**
- * `pgkeeper clone`: examines the target directory. Finds its owner, its contents, its configuration and
+ * Examines the target directory. Finds its owner, its contents, its configuration and
  * PostgreSQL's programs, and every reason to leave it untouched.
  */
 
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { type FileEntry, lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
-import { readControlFile } from '../../../process/control-file.js';
-import { canReplace } from '../../../process/copy/base-copy.js';
-import { lackOfRoom } from '../../../process/copy/room.js';
-import { copyFolderOf, finishSwap, readUnfinished } from '../../../process/copy/unfinished-data.js';
-import { dataDirectoryNamedIn, readDataDirectory } from '../../../process/data-directory.js';
-import { installationIn, systemInstallations } from '../../../process/find-postgres.js';
-import { serverProcesses } from '../../../process/processes.js';
-import { claimDataDirectory } from '../../../process/single-worker.js';
-import { userNameOf } from '../../connection/server-owner.js';
-import { refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
-import type { Refusals } from '../../terminal/refusals.js';
+import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
+import { readControlFile } from '../../process/control-file.js';
+import { canReplace } from '../../process/copy/base-copy.js';
+import { lackOfRoom } from '../../process/copy/room.js';
+import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
+import { dataDirectoryNamedIn, readDataDirectory } from '../../process/data-directory.js';
+import { installationIn, systemInstallations } from '../../process/find-postgres.js';
+import { serverProcesses } from '../../process/processes.js';
+import { claimDataDirectory } from '../../process/single-worker.js';
+import { userNameOf } from '../connection/server-owner.js';
+import { refused } from '../terminal/exit-codes.js';
+import { say } from '../terminal/output.js';
+import type { Refusals } from '../terminal/refusals.js';
 
 export interface CloneTarget {
   readonly dataDirectory: string;

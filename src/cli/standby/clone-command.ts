@@ -1,16 +1,21 @@
 /** Chooses the clone_command of `clone` and `join`. */
-import { lastValue } from '../../../process/configuration-file.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import type { CloneOptions } from './options.js';
+import { lastValue } from '../../process/configuration-file.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import type { CloneSource } from './source.js';
 import type { CloneTarget } from './target.js';
+
+export interface CopyOptions {
+  readonly cloneCommand?: string;
+  readonly rateLimit?: string;
+  readonly tablespaceMapping?: readonly string[];
+}
 
 /**
  * The flag goes first, then the environment, this host's configuration, and the source's setting. '' stands for
  * pg_basebackup. So does a flag that only pg_basebackup understands.
  */
 export function cloneCommandOf(
-  options: Pick<CloneOptions, 'cloneCommand' | 'rateLimit' | 'tablespaceMapping'>,
+  options: CopyOptions,
   target: Pick<CloneTarget, 'entries'>,
   source: Pick<CloneSource, 'cloneCommand'>,
 ): string {

@@ -1,6 +1,6 @@
 /** Shows the progress of a copy on stderr: a bar on a terminal, and otherwise a line at intervals. */
-import type { CopyProgress } from '../../../process/copy/fill-options.js';
-import { formatBytes, say } from '../../terminal/output.js';
+import type { CopyProgress } from '../../process/copy/fill-options.js';
+import { formatBytes, say } from '../terminal/output.js';
 
 const barCells = 24;
 const redrawMs = 200;

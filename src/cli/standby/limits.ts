@@ -1,10 +1,10 @@
-/** `pgkeeper clone`: settings with which the copy would not start, or could not be reached by the other nodes. */
+/** Settings with which the copy would not start, or could not be reached by the other nodes. */
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { isLoopback } from '../../../core/formats/conninfo-rules.js';
-import { lastValue } from '../../../process/configuration-file.js';
-import { refused } from '../../terminal/exit-codes.js';
+import { isLoopback } from '../../core/formats/conninfo-rules.js';
+import { lastValue } from '../../process/configuration-file.js';
+import { refused } from '../terminal/exit-codes.js';
 import type { CloneTarget } from './target.js';
 
 /** A setting of the source. */

@@ -1,16 +1,16 @@
-/** `pgkeeper clone`: examines the source server for anything that would break the copy or the standby. */
+/** Examines the source server for anything that would break the copy or the standby. */
 import type pg from 'pg';
-import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
-import { queryWithDeadline, targetOf, withClient } from '../../../postgres/client/connect.js';
-import { classifyFailure } from '../../../postgres/client/failure.js';
-import { sizeOf } from '../../../process/copy/copy-source.js';
-import { standbyLimits } from '../../../process/standby-limits.js';
-import { withOwnPassword } from '../../connection/connection-options.js';
-import { failureText } from '../../connection/failure-text.js';
-import { connectTimeoutMs, type Session } from '../../connection/session.js';
-import type { CommandFailure } from '../../terminal/exit-codes.js';
-import { refused } from '../../terminal/exit-codes.js';
-import type { Refusals } from '../../terminal/refusals.js';
+import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/connect.js';
+import { classifyFailure } from '../../postgres/client/failure.js';
+import { sizeOf } from '../../process/copy/copy-source.js';
+import { standbyLimits } from '../../process/standby-limits.js';
+import { withOwnPassword } from '../connection/connection-options.js';
+import { failureText } from '../connection/failure-text.js';
+import { connectTimeoutMs, type Session } from '../connection/session.js';
+import type { CommandFailure } from '../terminal/exit-codes.js';
+import { refused } from '../terminal/exit-codes.js';
+import type { Refusals } from '../terminal/refusals.js';
 import type { Limit, SourceSetting } from './limits.js';
 import type { CloneTarget } from './target.js';
 
