@@ -1,4 +1,4 @@
-/** The rows of the benchmark's two tables, and how they are printed. */
+/** The rows of the benchmark's tables, and how they are printed. */
 
 export interface Figure {
   readonly name: string;
@@ -52,14 +52,24 @@ export function ratioTable(ratios: readonly Ratio[]): string {
   );
 }
 
-export function figureTable(figures: readonly Figure[]): string {
-  return table(
-    ['figure', 'unit', 'min', 'median', 'max', 'runs'],
-    figures.map(({ name, unit, values, digits = unit === 's' ? 2 : 0 }) => [
-      name,
-      unit,
-      ...[Math.min(...values), median(values), Math.max(...values)].map((value) => value.toFixed(digits)),
-      String(values.length),
-    ]),
-  );
+function textOf({ unit, digits = unit === 's' ? 2 : 0 }: Figure, value: number): string {
+  return value.toFixed(digits);
+}
+
+/** One table for the figures with a spread, and one for those with a single value. An empty table is left out. */
+export function figureTables(figures: readonly Figure[]): readonly string[] {
+  const spreads = figures
+    .filter(({ values }) => values.length !== 1)
+    .map((figure) => {
+      const { name, unit, values } = figure;
+      const spread = [Math.min(...values), median(values), Math.max(...values)];
+      return [name, unit, ...spread.map((value) => textOf(figure, value)), String(values.length)];
+    });
+  const singles = figures
+    .filter(({ values }) => values.length === 1)
+    .map((figure) => [figure.name, `${textOf(figure, median(figure.values))} ${figure.unit}`]);
+  return [
+    ...(spreads.length > 0 ? [table(['figure', 'unit', 'min', 'median', 'max', 'runs'], spreads)] : []),
+    ...(singles.length > 0 ? [table(['measured once', 'value'], singles)] : []),
+  ];
 }

@@ -8,7 +8,7 @@ import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { whyNoHosts } from '../support/hosts.js';
 import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
-import { type Figure, figureTable, type Results, ratioTable } from './figure.js';
+import { type Figure, figureTables, type Results, ratioTable } from './figure.js';
 import { measureGate } from './gate.js';
 import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
@@ -20,7 +20,10 @@ import { Site } from './site.js';
 const cases = {
   crash: { runs: 7, what: 'SIGKILL for the master, against a failover by hand' },
   switchover: { runs: 5, what: 'a planned switchover, against a failover by hand' },
-  freeze: { runs: 3, what: 'a silent master: the time beyond T, against a failover by hand' },
+  freeze: {
+    runs: 15,
+    what: 'a master silent from a random moment: the time beyond T, against a failover by hand',
+  },
   nodes5: { runs: 3, what: 'a crash with 5 nodes, against 3 nodes' },
   nodes9: { runs: 3, what: 'a crash with 9 nodes, against 3 nodes' },
   replicas: { runs: 3, what: 'a crash with 3 nodes and 8 replicas, against 3 nodes alone' },
@@ -151,7 +154,7 @@ await run(['haproxy'], throughHaproxy, () => whyMissing('haproxy'));
 const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB, PostgreSQL ${installation.version}, Node.js ${process.version}`;
 console.log(`\nMeasured on ${machine}. All servers, workers and clients share this machine.`);
 if (results.ratios.length > 0) console.log(`\n${ratioTable(results.ratios)}`);
-if (results.figures.length > 0) console.log(`\n${figureTable(results.figures)}`);
+for (const table of figureTables(results.figures)) console.log(`\n${table}`);
 for (const failure of failures) console.log(`\n${failure}`);
 if (values.json !== undefined) writeFileSync(values.json, JSON.stringify({ machine, ...results }, null, 2));
 process.exit(failures.length === 0 ? 0 : 1);

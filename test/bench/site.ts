@@ -23,7 +23,8 @@ export interface Layout {
   readonly settings?: Readonly<Record<string, string>>;
 }
 
-export const failoverTimeMs = 3000;
+export const keepaliveTimeMs = 1000;
+export const failoverTimeMs = 3 * keepaliveTimeMs;
 
 const namesOf = ({ nodes = 3 }: Layout) => Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
 
@@ -44,7 +45,7 @@ export class Site {
   /** A settled cluster with workers and synchronous replication. n1 is its master. */
   async managed(layout: Layout = {}): Promise<TestCluster> {
     const cluster = await this.#cluster(layout, {
-      keepaliveTime: layout.keepaliveTime ?? '1s',
+      keepaliveTime: layout.keepaliveTime ?? `${keepaliveTimeMs}ms`,
       syncNames: `ANY 1 (${namesOf(layout).join(', ')})`,
       settings: { ...(layout.replicas === undefined ? {} : replicationRoom), ...layout.settings },
       ...(layout.replicas === undefined ? {} : { makeServers }),

@@ -7,7 +7,7 @@ import { auditWrites, type Writer } from '../../src/testbed/writer.js';
 import type { Figure } from './figure.js';
 import { underPgbench } from './pgbench.js';
 import { untilReplicasStream } from './replicas.js';
-import type { Site } from './site.js';
+import { keepaliveTimeMs, type Site } from './site.js';
 import { warmUp, writingMs } from './warm-up.js';
 
 /** The least time between two faults. A restarted server votes only once it has run for lease_ttl. */
@@ -48,7 +48,7 @@ export class WithPgkeeper {
     return isBusy ? underPgbench(master.server, run) : run();
   }
 
-  /** From SIGSTOP for the server and its worker to the first acknowledged write. */
+  /** From SIGSTOP for the server and its worker, at a random moment between two polls, to the first acknowledged write. */
   async freeze(): Promise<number> {
     return this.#failOver(await this.#restedMaster(), 'freeze');
   }
@@ -70,6 +70,8 @@ export class WithPgkeeper {
     const [announced] = await master.server.poll<{ name: string }>(
       'select name from pgkeeper.node_info where is_nextmaster',
     );
+    // T counts from the last answered poll. After a fixed wait, every run would hit the same point between two polls.
+    if (fault === 'freeze') await delay(Math.random() * keepaliveTimeMs);
     const { newMaster, outageMs, steps } = await failOver(this.#cluster, writer, fault, 60_000);
     if (fault === 'freeze') {
       master.worker.thaw();
