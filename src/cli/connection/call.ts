@@ -1,3 +1,4 @@
+/** Calls one of the registry's functions that return a boolean. */
 import type pg from 'pg';
 import { sqlFailure } from './sql-failure.js';
 

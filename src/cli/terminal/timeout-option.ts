@@ -1,3 +1,4 @@
+/** The value of `--timeout`, in milliseconds. */
 import { parseDuration } from '../../text/duration.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 

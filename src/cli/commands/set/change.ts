@@ -1,3 +1,4 @@
+/** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
 import { randomUUID } from 'node:crypto';
 import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
 import {
