@@ -72,18 +72,18 @@ export function whyOutOfReach(binDirectory: string): string | null {
 }
 
 /** Throws a message for the operator if there is no installation, or if the given folder is unusable. */
-export function findPostgres(given: string | null): PostgresInstallation {
-  const found = given === null ? firstInstallation() : installationIn(given);
+export function findPostgres(given: string | null, flag = '--bin'): PostgresInstallation {
+  const found = given === null ? firstInstallation(flag) : installationIn(given);
   if (typeof found === 'string') throw new Error(found);
   const problem = whyOutOfReach(found.binDirectory);
   if (problem !== null) throw new Error(problem);
   return found;
 }
 
-function firstInstallation(): PostgresInstallation | string {
+function firstInstallation(flag: string): PostgresInstallation | string {
   return (
     systemInstallations()[0] ??
     `no PostgreSQL ${oldestMajor} to ${newestMajor} found: install one (Debian: apt-get install postgresql), ` +
-      'or give the folder of its initdb with --bin'
+      `or give the folder of its initdb with ${flag}`
   );
 }

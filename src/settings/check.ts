@@ -54,8 +54,7 @@ class Reader {
   refuse(name: SettingName, why: string): void {
     const entry = this.#values.get(name);
     const given = entry === undefined ? `pg_keeper.${name}` : `pg_keeper.${name} = '${entry.text}'`;
-    const where = entry === undefined ? '' : ` (${describeSource(entry.source)})`;
-    this.problems.push(`${given}${where}: ${why}`);
+    this.problems.push(`${given}${whereOf(entry)}: ${why}`);
   }
 
   duration(name: SettingName, leastMs: number, mostMs?: number): number {
@@ -128,7 +127,7 @@ export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Give
   const parsed = parseConninfo(conninfo);
   // The string itself is not repeated: it may hold a password.
   if (parsed.kind === 'problem')
-    read.problems.push(`the connection to the local server: ${conninfoProblem(conninfo, parsed.message)}`);
+    read.problems.push(`the connection to the local server: ${conninfoProblem(conninfo, parsed)}`);
   const settings: Settings = {
     nodeName,
     keepaliveTimeMs,
@@ -192,12 +191,17 @@ function readNodeName(read: Reader, given: ReadonlyMap<SettingName, SettingEntry
 }
 
 /** The text is not repeated: it may hold a password. */
+/** A value that `pgkeeper set` tries out is in no file yet. */
+function whereOf(entry: SettingEntry | undefined): string {
+  if (entry === undefined || ('path' in entry.source && entry.source.path === '')) return '';
+  return ` (${describeSource(entry.source)})`;
+}
+
 function readConsoles(read: Reader, given: ReadonlyMap<SettingName, SettingEntry>): readonly string[] {
   const entry = given.get('pgbouncer');
   const parsed = parseConsoles(entry?.text ?? '');
   if (parsed.kind === 'consoles') return parsed.conninfos;
-  const where = entry === undefined ? '' : ` (${describeSource(entry.source)})`;
-  read.problems.push(`pg_keeper.pgbouncer${where}: ${parsed.message}`);
+  read.problems.push(`pg_keeper.pgbouncer${whereOf(entry)}: ${parsed.message}`);
   return [];
 }
 

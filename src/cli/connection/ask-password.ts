@@ -2,9 +2,10 @@
  * Prompts for a password as psql does: always with -W, and otherwise if the server asks for one that no other
  * source supplies. A trial connection finds that out before the command starts, so no command runs twice.
  */
+
 import type { Command } from 'commander';
-import { noPassword, targetOf, withClient } from '../../postgres/client/connect.js';
-import { classifyFailure } from '../../postgres/client/failure.js';
+import { targetOf, withClient } from '../../postgres/client/connect.js';
+import { NoPasswordError } from '../../postgres/client/failure.js';
 import { loadSettings } from '../../settings/load.js';
 import { promptForPassword } from '../terminal/password-prompt.js';
 import { conninfoOf } from './connection-options.js';
@@ -40,7 +41,8 @@ export async function firstConninfo(command: Command): Promise<string> {
 /** Any other failure is left for the command to report. */
 function lacksPassword(conninfo: string): Promise<boolean> {
   const options = { applicationName: 'pgkeeper', connectTimeoutMs: trialMs };
-  return withClient(conninfo, options, async () => false).catch((error: unknown) =>
-    classifyFailure(error).message.includes(noPassword),
+  return withClient(conninfo, options, async () => false).catch(
+    (error: unknown) =>
+      error instanceof Error && [error, error.cause].some((one) => one instanceof NoPasswordError),
   );
 }

@@ -68,7 +68,7 @@ function joined(options: ConnectionOptions): string {
   }
   const parsed = parseConninfo(dbname);
   if (parsed.kind === 'problem')
-    throw new CommandFailure(exitCodes.usage, `-d: ${conninfoProblem(dbname, parsed.message)}`);
+    throw new CommandFailure(exitCodes.usage, `-d: ${conninfoProblem(dbname, parsed)}`);
   return withKeywords(
     dbname,
     Object.fromEntries(flags.filter(([keyword]) => !parsed.keywords.has(keyword))) as Record<string, string>,

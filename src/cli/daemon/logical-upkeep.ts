@@ -74,6 +74,8 @@ export class LogicalUpkeep {
   readonly #copies = new Map<string, SlotCopy>();
   /** The last message on each subject, so that it is not repeated. */
   readonly #said = new Map<string, string>();
+  /** The last failure of each job that has not succeeded since. */
+  readonly #failures = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #isRunning = false;
   #restsUntil = 0;
@@ -232,7 +234,7 @@ export class LogicalUpkeep {
       await this.#attempt(`log a snapshot on ${node.name}`, () => onMaster(logStandbySnapshot), undefined);
     if (!around.usesLogical && master.slots.length === 0) return 'never';
     const isUnderWay = plan.needsSnapshot || plan.actions.some(({ kind }) => kind !== 'advance');
-    return isUnderWay && !this.#hasFailure() ? 'soon' : 'later';
+    return isUnderWay && this.#failures.size === 0 ? 'soon' : 'later';
   }
 
   /** After a change of master, the slot sync worker may wait for the silent former one until TCP gives up. */
@@ -281,18 +283,16 @@ export class LogicalUpkeep {
   async #attempt<T>(what: string, work: () => Promise<T>, otherwise: T): Promise<T> {
     try {
       const result = await work();
-      this.#said.delete(what);
+      this.#failures.delete(what);
       return result;
     } catch (error) {
       const text = `could not ${what}: ${messageOf(error)}`;
-      if (this.#timer !== null && this.#options.mayRun() && this.#isNews(what, text))
+      if (this.#timer !== null && this.#options.mayRun() && this.#failures.get(what) !== text) {
+        this.#failures.set(what, text);
         this.#options.logger.warn(text);
+      }
       return otherwise;
     }
-  }
-
-  #hasFailure(): boolean {
-    return [...this.#said.values()].some((text) => text.startsWith('could not'));
   }
 
   #isNews(subject: string, text: string): boolean {

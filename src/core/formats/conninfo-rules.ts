@@ -1,10 +1,20 @@
 /**
  * Which values of libpq's keywords are valid, and which of the valid ones pgkeeper refuses because it cannot
- * obey them. Each function returns a sentence that names the keyword, or null. No sentence holds a secret.
+ * obey them. Each sentence names the keyword, and none holds a secret.
  */
 import { conninfoProblem, parseConninfo } from './conninfo.js';
 
 type Keywords = ReadonlyMap<string, string>;
+
+export interface KeywordsProblem {
+  readonly text: string;
+  /** The keywords whose values cause it. */
+  readonly keywords: readonly string[];
+}
+
+function problem(text: string, ...keywords: readonly string[]): KeywordsProblem {
+  return { text, keywords };
+}
 
 /** libpq compares these with their letter case, and an empty value is invalid. */
 const fixedValues: Readonly<Record<string, readonly string[]>> = {
@@ -58,9 +68,9 @@ function isInteger(text: string): boolean {
   return /^[ \t-\r]*[+-]?\d+[ \t-\r]*$/.test(text) && Math.abs(Number(text)) < 2 ** 31;
 }
 
-function invalidValue(found: Keywords): string | null {
-  const invalid = (keyword: string, valid: string): string =>
-    `invalid ${keyword} value: "${found.get(keyword)}"; use ${valid}`;
+function invalidValue(found: Keywords): KeywordsProblem | null {
+  const invalid = (keyword: string, valid: string): KeywordsProblem =>
+    problem(`invalid ${keyword} value: "${found.get(keyword)}"; use ${valid}`, keyword);
   for (const [keyword, values] of Object.entries(fixedValues)) {
     const value = found.get(keyword);
     if (value !== undefined && !values.includes(value))
@@ -76,7 +86,7 @@ function invalidValue(found: Keywords): string | null {
   }
   const isPort = (port: string): boolean => isInteger(port) && Number(port) >= 1 && Number(port) <= 65_535;
   const badPort = listOf(found, 'port').find((port) => port !== '' && !isPort(port));
-  if (badPort !== undefined) return `invalid port number: "${badPort}"`;
+  if (badPort !== undefined) return problem(`invalid port number: "${badPort}"`, 'port');
   const methods = listOf(found, 'require_auth');
   const sign = methods[0]?.startsWith('!') ? '!' : '';
   if (authMethods.filter((method) => methods.includes(sign + method)).length !== methods.length)
@@ -90,42 +100,64 @@ export function listOf(found: Keywords, keyword: string): readonly string[] {
   return value ? value.split(',') : [];
 }
 
-function contradiction(found: Keywords): string | null {
+function contradiction(found: Keywords): KeywordsProblem | null {
   const sslmode = found.get('sslmode');
   if (found.get('sslrootcert') === 'system' && sslmode !== undefined && sslmode !== 'verify-full')
-    return `sslmode=${sslmode} is too weak for sslrootcert=system; use sslmode=verify-full`;
+    return problem(
+      `sslmode=${sslmode} is too weak for sslrootcert=system; use sslmode=verify-full`,
+      'sslmode',
+      'sslrootcert',
+    );
   if (found.get('sslnegotiation') === 'direct' && /^(disable|allow|prefer)$/.test(sslmode ?? ''))
-    return `sslmode=${sslmode} is too weak for sslnegotiation=direct; use sslmode=require or stronger`;
+    return problem(
+      `sslmode=${sslmode} is too weak for sslnegotiation=direct; use sslmode=require or stronger`,
+      'sslmode',
+      'sslnegotiation',
+    );
   const least = tlsVersionOf(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
   if ((tlsVersionOf(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3') < least)
-    return `ssl_max_protocol_version is below ssl_min_protocol_version, which is ${least}`;
+    return problem(
+      `ssl_max_protocol_version is below ssl_min_protocol_version, which is ${least}`,
+      'ssl_max_protocol_version',
+      'ssl_min_protocol_version',
+    );
   const [hosts = 0, addresses = 0, ports = 0] = ['host', 'hostaddr', 'port'].map(
     (keyword) => listOf(found, keyword).length,
   );
   if (hosts > 0 && addresses > 0 && hosts !== addresses)
-    return `could not match ${hosts} host names to ${addresses} hostaddr values`;
+    return problem(`could not match ${hosts} host names to ${addresses} hostaddr values`, 'host', 'hostaddr');
   const servers = Math.max(1, hosts, addresses);
-  return ports > 1 && ports !== servers ? `could not match ${ports} port numbers to ${servers} hosts` : null;
+  return ports > 1 && ports !== servers
+    ? problem(`could not match ${ports} port numbers to ${servers} hosts`, 'port')
+    : null;
 }
 
-function unsupported(found: Keywords): string | null {
-  const refuse = (what: string, advice: string): string => `${what} is not supported by pgkeeper; ${advice}`;
-  if (found.get('gssencmode') === 'require') return refuse('gssencmode=require', 'encrypt with sslmode');
+function unsupported(found: Keywords): KeywordsProblem | null {
+  const refuse = (
+    keyword: string,
+    advice: string,
+    shown = `${keyword}=${found.get(keyword)}`,
+  ): KeywordsProblem => problem(`${shown} is not supported by pgkeeper; ${advice}`, keyword);
+  if (found.get('gssencmode') === 'require') return refuse('gssencmode', 'encrypt with sslmode');
   if (found.get('sslcertmode') === 'require')
-    return refuse('sslcertmode=require', 'remove it, and demand the certificate in pg_hba.conf');
+    return refuse('sslcertmode', 'remove it, and demand the certificate in pg_hba.conf');
   const protocol = found.get('min_protocol_version') ?? '3.0';
-  if (protocol !== '3.0') return refuse(`min_protocol_version=${protocol}`, 'remove it');
+  if (protocol !== '3.0') return refuse('min_protocol_version', 'remove it');
   const key = ['scram_client_key', 'scram_server_key'].find((keyword) => found.has(keyword));
-  if (key !== undefined) return refuse(key, 'use a password');
+  if (key !== undefined) return refuse(key, 'use a password', key);
   // libpq ignores requirepeer over TCP.
   const isTcp = found.get('hostaddr') || (found.get('host') && !listOf(found, 'host').some(isSocketHost));
   if (found.get('requirepeer') && !isTcp)
-    return refuse('requirepeer', 'remove it, and let only the server write to its socket directory');
+    return refuse(
+      'requirepeer',
+      'remove it, and let only the server write to its socket directory',
+      'requirepeer',
+    );
   return null;
 }
 
 /** Why pgkeeper does not connect with these keywords. */
-export function keywordsProblem(found: Keywords): string | null {
+export function keywordsProblem(found: Keywords): KeywordsProblem | null {
   return invalidValue(found) ?? contradiction(found) ?? unsupported(found);
 }
 
@@ -148,6 +180,6 @@ export function replicationProblem(found: Keywords): string | null {
 /** Why a node or witness cannot be registered with this conninfo. Judges the text alone, not any file. */
 export function registeredConninfoProblem(conninfo: string): string | null {
   const parsed = parseConninfo(conninfo);
-  if (parsed.kind === 'problem') return conninfoProblem(conninfo, parsed.message);
-  return notForOneServer(parsed.keywords) ?? keywordsProblem(parsed.keywords);
+  if (parsed.kind === 'problem') return conninfoProblem(conninfo, parsed);
+  return notForOneServer(parsed.keywords) ?? keywordsProblem(parsed.keywords)?.text ?? null;
 }

@@ -27,12 +27,23 @@ export const secretKeywords: readonly string[] = [
   'scram_server_key',
 ];
 
+interface ConninfoProblem {
+  readonly kind: 'problem';
+  readonly message: string;
+  /** A value that lacks its quotes or its %XX may be the cause. */
+  readonly mayLackQuoting: boolean;
+}
+
 export type ParsedConninfo =
   | { readonly kind: 'parsed'; readonly keywords: ReadonlyMap<string, string> }
-  | { readonly kind: 'problem'; readonly message: string };
+  | ConninfoProblem;
 
-function problem(message: string): ParsedConninfo {
-  return { kind: 'problem', message };
+function problem(message: string): ConninfoProblem {
+  return { kind: 'problem', message, mayLackQuoting: false };
+}
+
+function quotingProblem(message: string): ConninfoProblem {
+  return { kind: 'problem', message, mayLackQuoting: true };
 }
 
 export function isUri(conninfo: string): boolean {
@@ -45,7 +56,7 @@ function parse(conninfo: string): ParsedConninfo {
   const parsed = isUri(conninfo) ? parseUri(conninfo) : parseKeyValue(conninfo);
   if (parsed.kind === 'problem') return parsed;
   for (const keyword of parsed.keywords.keys()) {
-    if (!keywords.has(keyword)) return problem(`invalid connection option "${keyword}"`);
+    if (!keywords.has(keyword)) return quotingProblem(`invalid connection option "${keyword}"`);
   }
   return parsed;
 }
@@ -71,11 +82,12 @@ function parseKeyValue(text: string): ParsedConninfo {
     while (i < text.length && text.charAt(i) !== '=' && !space.test(text.charAt(i))) i++;
     const keyword = text.slice(start, i);
     skip();
-    if (text.charAt(i) !== '=') return problem(`missing "=" after "${keyword}" in connection info string`);
+    if (text.charAt(i) !== '=')
+      return quotingProblem(`missing "=" after "${keyword}" in connection info string`);
     i++;
     skip();
     const value = text.charAt(i) === "'" ? readQuoted(text, i + 1) : readBare(text, i);
-    if (value === null) return problem('unterminated quoted string in connection info string');
+    if (value === null) return quotingProblem('unterminated quoted string in connection info string');
     store(found, keyword, value.value);
     i = value.end;
   }
@@ -136,19 +148,20 @@ function parseUri(uri: string): ParsedConninfo {
   const list = hostsOf(hosts ?? '');
   if (list === null || !put('host', list.hosts) || !put('port', list.ports))
     return problem('invalid host in connection URI');
-  const message = storeParameters(found, query ?? '');
-  return message === null ? { kind: 'parsed', keywords: found } : problem(message);
+  return storeParameters(found, query ?? '') ?? { kind: 'parsed', keywords: found };
 }
 
 /** Returns what is wrong with the query part of a URI, or null. */
-function storeParameters(found: Map<string, string>, query: string): string | null {
+function storeParameters(found: Map<string, string>, query: string): ConninfoProblem | null {
   for (const pair of query === '' ? [] : query.replace(/&$/, '').split('&')) {
     const parts = pair.split('=');
-    if (parts.length < 2) return `missing key/value separator "=" in URI query parameter: "${pair}"`;
-    if (parts.length > 2) return `extra key/value separator "=" in URI query parameter: "${parts[0]}"`;
+    if (parts.length < 2)
+      return quotingProblem(`missing key/value separator "=" in URI query parameter: "${pair}"`);
+    if (parts.length > 2)
+      return quotingProblem(`extra key/value separator "=" in URI query parameter: "${parts[0]}"`);
     const [keyword, value] = parts.map(decode);
     if (typeof keyword !== 'string' || typeof value !== 'string')
-      return 'invalid percent-encoded token in URI';
+      return problem('invalid percent-encoded token in URI');
     if (keyword === 'ssl' && value === 'true') store(found, 'sslmode', 'require');
     else store(found, keyword, value);
   }
@@ -232,9 +245,8 @@ export function maskConninfo(text: string): string {
 }
 
 /** Adds advice to a parse error. The offending word is hidden if it may be part of an unquoted password. */
-export function conninfoProblem(conninfo: string, message: string): string {
-  const isGrammar = /^(missing|extra|unterminated|invalid connection option)/.test(message);
-  if (!isGrammar) return message;
+export function conninfoProblem(conninfo: string, { message, mayLackQuoting }: ConninfoProblem): string {
+  if (!mayLackQuoting) return message;
   const hint = isUri(conninfo)
     ? 'special characters in a URI are written as %XX'
     : 'put a value that contains spaces in single quotes, and escape quotes and backslashes with \\';

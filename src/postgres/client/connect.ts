@@ -8,7 +8,7 @@ import pg from 'pg';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
 import { onDeadline } from './deadline.js';
-import { ConnectionError, classifyFailure, isSilence, sqlStateOf } from './failure.js';
+import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';
 import { type Encryption, ServerStream } from './server-stream.js';
 import { sessionSettingsSql, watchVersion } from './session-settings.js';
@@ -55,7 +55,7 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
     // WAL receivers and pg_basebackup look their password up under this database name.
     const found = passwordIn(keywords, replication === true ? 'replication' : undefined);
     if (found !== undefined) return found;
-    throw new ConnectionError('auth', noPassword);
+    throw new NoPasswordError();
   };
   const config = {
     host: target.host,
@@ -77,8 +77,6 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
   };
   return config;
 }
-
-export const noPassword = 'the server asks for a password, and none was given';
 
 function streamOf(client: pg.Client): Duplex {
   return client.connection.stream;
@@ -141,7 +139,7 @@ function secondEncryption(keywords: Keywords, triedTls: boolean, error: unknown)
   return isRejected || ['tls', 'local', 'cut'].includes(classifyFailure(error).kind) ? 'none' : null;
 }
 
-/** One error for both attempts: the one that says more about the server, with the text of the other. */
+/** One error for both attempts: the one that says more about the server, with the other as its cause. */
 function combined(first: unknown, second: unknown): unknown {
   if (!(first instanceof Error && second instanceof Error) || first.message === second.message) return second;
   if (isSilence(classifyFailure(second).kind)) return second;
@@ -149,6 +147,7 @@ function combined(first: unknown, second: unknown): unknown {
     sqlStateOf(first) === '28P01' || (sqlStateOf(first) !== '' && sqlStateOf(second) === '');
   const [main, other] = prefersFirst ? [first, second] : [second, first];
   main.message += `; other attempt: ${other.message}`;
+  main.cause = other;
   return main;
 }
 
@@ -212,7 +211,7 @@ export async function queryWithDeadline(
   const late = new Promise<never>((_, reject) => {
     cancel = onDeadline(deadlineMs, () => {
       discardClient(client);
-      reject(new Error(`timeout: no answer in ${Math.round(deadlineMs)} ms`));
+      reject(new ConnectionError('timeout', `timeout: no answer in ${Math.round(deadlineMs)} ms`));
     });
   });
   // Without values the text may hold several statements.

@@ -5,7 +5,7 @@
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
 import { conninfoProblem, formatConninfo, parseConninfo, withKeywords } from '../../core/formats/conninfo.js';
-import { keywordsProblem, listOf } from '../../core/formats/conninfo-rules.js';
+import { type KeywordsProblem, keywordsProblem, listOf } from '../../core/formats/conninfo-rules.js';
 import { ConninfoError } from './failure.js';
 import { defaultPort, defaultSocketFolder, type Target } from './node-address.js';
 import { passwordFromFile } from './passfile.js';
@@ -46,7 +46,7 @@ const variables: Readonly<Record<string, string>> = {
 
 function ownKeywords(conninfo: string): Keywords {
   const parsed = parseConninfo(conninfo);
-  if (parsed.kind === 'problem') throw new ConninfoError(conninfoProblem(conninfo, parsed.message));
+  if (parsed.kind === 'problem') throw new ConninfoError(conninfoProblem(conninfo, parsed));
   return parsed.keywords;
 }
 
@@ -81,9 +81,9 @@ export function resolveKeywords(conninfo: string, ignoredVariables: readonly str
   const problem = keywordsProblem(found) ?? addressProblem(found);
   if (problem === null) return found;
   const sources = taken
-    .filter(([keyword]) => new RegExp(`\\b${keyword}\\b`).test(problem.split(';')[0] ?? ''))
+    .filter(([keyword]) => problem.keywords.includes(keyword))
     .map(([keyword, variable]) => ` (${keyword} is set by ${variable})`);
-  throw new ConninfoError(problem + sources.join(''));
+  throw new ConninfoError(problem.text + sources.join(''));
 }
 
 function defaultSslmode(found: Keywords): string {
@@ -91,11 +91,15 @@ function defaultSslmode(found: Keywords): string {
   return found.get('sslrootcert') === 'system' ? 'verify-full' : 'prefer';
 }
 
-function addressProblem(found: Keywords): string | null {
+function addressProblem(found: Keywords): KeywordsProblem | null {
   // Like libpq, the resolver also takes short forms such as 127.1.
   const isNumeric = (address: string): boolean => isIP(address) !== 0 || /^[\d.]*$/.test(address);
   const wrong = listOf(found, 'hostaddr').find((address) => !isNumeric(address));
-  return wrong === undefined ? null : `hostaddr "${wrong}" is not a numeric address; give a name as host`;
+  if (wrong === undefined) return null;
+  return {
+    text: `hostaddr "${wrong}" is not a numeric address; give a name as host`,
+    keywords: ['hostaddr'],
+  };
 }
 
 /** The first server that the keywords name. */

@@ -46,6 +46,12 @@ export class ConnectionError extends Error {
   }
 }
 
+export class NoPasswordError extends ConnectionError {
+  constructor() {
+    super('auth', 'the server asks for a password, and none was given');
+  }
+}
+
 export function protocolError(what: string): ConnectionError {
   return new ConnectionError(
     'protocol',
@@ -115,7 +121,7 @@ function kindOfServerError(sqlState: string, message: string, routine: string): 
   return sqlState.startsWith('28') ? 'auth' : (bySqlState[sqlState] ?? 'other');
 }
 
-/** The texts that are matched here are those of `pg` and pgkeeper, which are never translated. */
+/** The texts that are matched here are those of `pg` and Node.js, which are never translated. */
 function kindOfClientError(error: unknown, message: string): FailureKind {
   if (error instanceof ConnectionError) return error.kind;
   // An error about a file has a path: its ENOENT is not that of a server's socket.

@@ -53,7 +53,12 @@ export class ServerStream extends EventEmitter {
     const socket = this.#socket;
     if (ms !== null) {
       const late = (): void =>
-        this.destroy(new Error(`timeout: the host did not accept the connection in ${Math.round(ms)} ms`));
+        this.destroy(
+          new ConnectionError(
+            'timeout',
+            `timeout: the host did not accept the connection in ${Math.round(ms)} ms`,
+          ),
+        );
       const cancel = onDeadline(ms, late);
       for (const event of ['connect', 'close']) socket.once(event, cancel);
     }

@@ -3,12 +3,14 @@
  * accepts only its own commands, one at a time. PAUSE outlives the session that sent it. So a PgBouncer whose
  * state is uncertain counts as paused, and is resumed.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { placeOf } from '../../core/formats/conninfo.js';
 import type { Emit, Pools } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { discardClient, noPassword, openClient, queryWithDeadline } from '../client/connect.js';
+import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
+import { classifyFailure, NoPasswordError } from '../client/failure.js';
 
 const connectBoundMs = 2000;
 /** A healthy PgBouncer answers every command except PAUSE at once. */
@@ -94,7 +96,7 @@ export class PgBouncerPools implements Pools {
       const foreign = /already/i.test(text);
       const why = foreign
         ? pausedAlready
-        : /^timeout/.test(text)
+        : classifyFailure(error).kind === 'timeout'
           ? `PAUSE was not done after ${deadlineMs} ms: a client has a transaction open, or pool_mode is session; ${text}`
           : text;
       return { problem: `PgBouncer ${placeOf(conninfo)}: ${why}`, mayBePaused: !foreign };
@@ -204,10 +206,9 @@ export async function examineConsole(conninfo: string, applicationName: string):
 
 /** Says where the password of a console belongs, if none was given. */
 function consoleText(error: unknown): string {
-  const text = maskedMessageOf(error);
-  return text.startsWith(noPassword)
+  return error instanceof NoPasswordError
     ? 'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as'
-    : text;
+    : maskedMessageOf(error);
 }
 
 /**

@@ -3,12 +3,14 @@
  * database. Its statements can take long: a new slot waits for the master's open transactions, and an advance
  * reads WAL. So nothing else uses this session, and nothing waits for it.
  */
+
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { draftNameOf } from '../../core/formats/slot-names.js';
 import type { CopyAction } from '../../core/replication/logical-slot-plan.js';
 import { queryWithDeadline } from '../client/connect.js';
+import { ConnectionError } from '../client/failure.js';
 import { KeptSession } from '../client/kept-session.js';
 
 const connectMs = 3000;
@@ -29,7 +31,7 @@ export class SlotCopy {
     try {
       const conninfo = withKeywords(ownConninfo, { dbname: action.slot.database });
       await this.#session.run(conninfo, connectMs, async (client) => {
-        if (this.#hasEnded) throw new Error('the session was ended');
+        if (this.#hasEnded) throw new ConnectionError('cut', 'the session was ended');
         if (this.#prepared !== client) await prepare(client);
         this.#prepared = client;
         await perform(client, action);

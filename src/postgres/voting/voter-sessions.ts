@@ -2,6 +2,7 @@
  * Keeps one session on each voter. commands.ts runs the commands. Any error that it throws ends the session,
  * because a vote must never survive in a session whose state is unknown.
  */
+
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import type { Command, Heed, WitnessKey } from '../../core/model/effects.js';
@@ -10,7 +11,7 @@ import { leaseMarginMs, type Observation } from '../../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../ports.js';
 import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
 import { onDeadline } from '../client/deadline.js';
-import { classifyFailure } from '../client/failure.js';
+import { ConnectionError, classifyFailure } from '../client/failure.js';
 import { runCommand } from './commands.js';
 import { CutRecovery } from './cut-recovery.js';
 import { linkFailureOf } from './link-failure.js';
@@ -162,7 +163,7 @@ export class PostgresVoterSessions implements VoterSessions {
         this.#lose(session, error);
     };
     client.on('error', onEnd);
-    client.on('end', () => onEnd(new Error('the session ended')));
+    client.on('end', () => onEnd(new ConnectionError('cut', 'the session ended')));
   }
 
   /** Applies the session's settings. Closes the connection if that fails. */

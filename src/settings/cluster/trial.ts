@@ -183,8 +183,7 @@ function judgeWorker(
     outer,
   ]);
   const judged = judge(merged, settings);
-  // A new value has no file yet.
-  const problems = [...overridden, ...judged.problems.map((text) => text.replace(' ( line 0)', ''))];
+  const problems = [...overridden, ...judged.problems];
   if (judged.settings === null || problems.length > 0) return refused(problems);
   const { keepaliveTimeMs, keepaliveCount, leaseTtlMs } = judged.settings;
   return { problems, timing: { keepaliveTimeMs, keepaliveCount, leaseTtlMs } };

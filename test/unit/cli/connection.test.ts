@@ -1,4 +1,5 @@
 /** How connection flags, PG* variables and a conninfo combine, and how errors are reported. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { conninfoOf, conninfoProblem } from '../../../src/cli/connection/connection-options.js';
@@ -6,6 +7,7 @@ import { failureText } from '../../../src/cli/connection/failure-text.js';
 import { hostsOf } from '../../../src/cli/connection/session.js';
 import { sqlFailure } from '../../../src/cli/connection/sql-failure.js';
 import { CommandFailure } from '../../../src/cli/terminal/exit-codes.js';
+import { parseConninfo } from '../../../src/core/formats/conninfo.js';
 import { targetOf } from '../../../src/postgres/client/connect.js';
 
 test("psql's flags become a conninfo", () => {
@@ -33,8 +35,14 @@ test('an invalid conninfo is a usage error, and a possible password is masked', 
 });
 
 test('a misspelt keyword is shown unless it may be part of a password', () => {
-  assert.match(conninfoProblem('hots=a', 'invalid connection option "hots"'), /"hots"/);
-  assert.doesNotMatch(conninfoProblem('password=a b=c', 'invalid connection option "b"'), /"b"/);
+  const problemOf = (conninfo: string): string => {
+    const parsed = parseConninfo(conninfo);
+    assert.ok(parsed.kind === 'problem');
+    return conninfoProblem(conninfo, parsed);
+  };
+  assert.match(problemOf('hots=a'), /"hots"/);
+  for (const conninfo of ['password=a hidden=c', 'password=a hidden', 'postgresql://h?password=a&hidden'])
+    assert.doesNotMatch(problemOf(conninfo), /hidden/);
 });
 
 test('several hosts are tried one by one, with their ports', () => {

@@ -58,9 +58,7 @@ export async function findRegistrationTrouble(
   if (conninfo !== undefined) {
     const parsed = parseConninfo(conninfo);
     if (parsed.kind === 'problem')
-      found.add(
-        new CommandFailure(exitCodes.usage, `--conninfo: ${conninfoProblem(conninfo, parsed.message)}`),
-      );
+      found.add(new CommandFailure(exitCodes.usage, `--conninfo: ${conninfoProblem(conninfo, parsed)}`));
   }
   const registry = await found.gather(() => registryOf(session.client, name ?? ''));
   if (registry === null) return;

@@ -220,9 +220,9 @@ async function placeOf(options: InitOptions, facts: MasterFacts | null): Promise
 
 function programsOf(given: string | undefined): string {
   try {
-    return findPostgres(given === undefined ? null : resolve(given)).binDirectory;
+    return findPostgres(given === undefined ? null : resolve(given), '--bin-directory').binDirectory;
   } catch (error) {
-    throw refused(messageOf(error).replace(/--bin$/, '--bin-directory'));
+    throw refused(messageOf(error));
   }
 }
 

@@ -332,10 +332,14 @@ async function refuseUnreachable(
       // A server that refuses the login has been reached too.
       const attempt = (): Promise<boolean> =>
         session.client
-          .query('select pgkeeper.server_facts($1)', [withKeywords(conninfo, { connect_timeout: '3' })])
+          .query<{ reached: boolean }>(
+            `select answer ? 'refused' or not answer ? 'failure' as reached
+             from pgkeeper.ask($1, 'select 1::text', 3000) answer`,
+            [withKeywords(conninfo, { connect_timeout: '3' })],
+          )
           .then(
+            ({ rows }) => rows[0]?.reached === true,
             () => true,
-            (error: Error) => !/does not answer/.test(error.message),
           );
       const isReached = await (standIn?.isReachedBy(attempt) ?? attempt());
       await session.client.end();
