@@ -32,7 +32,7 @@ test('npm run package rejects an unknown format, and a runtime that is not Node.
   const format = attempt(process.execPath, [script, '--format', 'deb,zip']);
   assert.equal(format.status, 2);
   assert.match(format.text, /^--format takes deb, rpm or tar, not "zip"\n/);
-  const runtime = attempt(process.execPath, [script, '--node', '/bin/true']);
+  const runtime = attempt(process.execPath, [script, '--format', 'tar', '--node', '/bin/true']);
   assert.equal(runtime.status, 1);
   assert.match(runtime.text, /\/bin\/true is not a Node\.js .* with --node\n$/);
 });
