@@ -9,6 +9,7 @@ import { hasLease, heldVoters, leaseUntil } from './lease/lease.js';
 import { isLeftAlone } from './lease/pause.js';
 import { linkOf, ownLink } from './links/links.js';
 import type { Election } from './model/election-state.js';
+import { phases } from './model/election-state.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './model/types.js';
 import { isAlone, mustFence, silenceBoundMs } from './own-server/own-server.js';
@@ -76,11 +77,7 @@ export function guardOrder(k: Keeper): GuardOrder {
       // A claim without a deadline waits under the commit hold. The server acknowledges nothing, and other
       // nodes may be copying from it. The last phase releases the hold, so the guard must be armed before
       // then.
-      const waits =
-        role.cause === 'claim' &&
-        role.giveUpAt === null &&
-        role.phase !== 'establish' &&
-        role.phase !== 'names';
+      const waits = role.cause === 'claim' && role.giveUpAt === null && !phases[role.phase].needsGuard;
       return waits ? { kind: 'stand-down' } : endAt(leaseUntil(k) + graceMs, true);
     }
     case 'down': {

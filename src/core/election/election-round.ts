@@ -8,7 +8,7 @@ import { streamsFrom } from '../detection/suspicion.js';
 import { meetsSync, releaseVotes } from '../lease/lease.js';
 import { linkOf, ownLink, seenSince } from '../links/links.js';
 import { due, note, send, type Turn, wake } from '../links/turn.js';
-import type { Election, ElectionPhase } from '../model/election-state.js';
+import { type Election, type ElectionPhase, phases } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
 import { enterStandby, retire } from '../own-server/own-server.js';
@@ -79,12 +79,12 @@ export function enterPhase(k: Keeper, e: Election, phase: ElectionPhase): void {
 
 /** True until the election enters the phases that promote the server and write the epoch. */
 export function isUndecided(e: Election): boolean {
-  return e.phase === 'gather' || e.phase === 'vote' || e.phase === 'catch-up' || e.phase === 'freeze';
+  return phases[e.phase].undecided;
 }
 
 /** pg_promote was sent, or the cluster state of the new epoch is being written or has been written. */
 export function mayHaveLeftRecovery({ phase, sent }: Election): boolean {
-  return sent.has('promote') || phase === 'epoch' || phase === 'establish' || phase === 'names';
+  return sent.has('promote') || phases[phase].writes;
 }
 
 /** Frees all votes. A failover returns to the standby role. A claim tries again until its deadline. */

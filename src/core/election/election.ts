@@ -15,7 +15,7 @@ import { releaseVotes } from '../lease/lease.js';
 import { isPausedMaster, mayGoOn } from '../lease/pause.js';
 import { ownLink } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
-import type { Election } from '../model/election-state.js';
+import { type Election, phases } from '../model/election-state.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { holdNames } from '../model/types.js';
@@ -99,8 +99,7 @@ function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {
  * polls also let this worker withdraw its notices if it sees the master.
  */
 function watchOthers(k: Keeper, turn: Turn, e: Election): void {
-  if (e.phase !== 'freeze' && e.phase !== 'catch-up' && e.phase !== 'fencing-command') return;
-  watchVoters(k, turn);
+  if (phases[e.phase].proves) watchVoters(k, turn);
 }
 
 function walkPhase(k: Keeper, turn: Turn, e: Election): void {
@@ -113,8 +112,14 @@ function walkPhase(k: Keeper, turn: Turn, e: Election): void {
       return walkCatchUp(k, turn, e);
     case 'freeze':
       return walkFreeze(k, turn, e);
+    case 'fencing-command':
+    case 'promote':
+    case 'epoch':
+    case 'establish':
+    case 'names':
+      return walkPromotion(k, turn, e, e.phase);
     default:
-      return walkPromotion(k, turn, e);
+      return e.phase satisfies never;
   }
 }
 
@@ -135,18 +140,16 @@ function isHopeless(k: Keeper, turn: Turn): boolean {
  * True if the local session was reopened during a write, because the local vote expired. The command that was
  * sent on the old session will never be answered.
  */
-function hasAskedInVain(e: Election, own: Link): boolean {
-  const writes = e.phase === 'epoch' || e.phase === 'establish' || e.phase === 'names';
-  return writes && own.openedAt > e.phaseAt;
+function hasAskedInVain(e: Election, local: Link): boolean {
+  return phases[e.phase].writes && local.openedAt > e.phaseAt;
 }
 
 /**
  * Without the local vote, another candidate may count this server and re-point it. What this election proved
  * about its WAL would no longer hold, and a promotion would overwrite that candidate's ballot.
  */
-function hasLostOwnVote({ phase, sent }: Election, own: Link): boolean {
-  const proves = phase === 'freeze' || phase === 'catch-up' || phase === 'fencing-command';
-  return own.vote === null && (proves || (phase === 'promote' && !sent.has('promote')));
+function hasLostOwnVote({ phase, sent }: Election, local: Link): boolean {
+  return local.vote === null && (phases[phase].proves || (phase === 'promote' && !sent.has('promote')));
 }
 
 /**

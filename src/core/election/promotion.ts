@@ -12,14 +12,14 @@ import { hasLease, heldVoters, neededVotes } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { wasHeldAt } from '../links/renewal.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
-import type { Election, ElectionPhase } from '../model/election-state.js';
+import type { Election, PromotionPhase } from '../model/election-state.js';
 import type { KeeperEvent } from '../model/events.js';
 import { isHandedTo } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { holdNames, type Observation } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
 import { configuredNames } from '../replication/sync-plan.js';
-import { abandon, enterPhase, isFrozen } from './election-round.js';
+import { abandon, enterPhase, isFrozen, mayHaveLeftRecovery } from './election-round.js';
 import { isLossAccepted } from './failover-request.js';
 import { keepWaiting, mayWait, walkEpoch, walkEstablish, walkNames, willSync } from './new-epoch.js';
 import { won } from './new-master.js';
@@ -36,7 +36,7 @@ const promoteBoundMs = 300_000;
 const renewBoundMs = 3000;
 
 /** The phase that follows once no commit can be missing. */
-export function firstOfPromotion(k: Keeper, e: Election): ElectionPhase {
+export function firstOfPromotion(k: Keeper, e: Election): PromotionPhase {
   if (e.cause === 'claim') return 'epoch';
   // In a switchover the old master's worker has stopped its server and freed the votes. Nothing needs
   // fencing.
@@ -46,9 +46,8 @@ export function firstOfPromotion(k: Keeper, e: Election): ElectionPhase {
   return wantsHook ? 'fencing-command' : 'promote';
 }
 
-export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
-  const fenceable =
-    e.sent.has('promote') || e.phase === 'epoch' || e.phase === 'establish' || e.phase === 'names';
+export function walkPromotion(k: Keeper, turn: Turn, e: Election, phase: PromotionPhase): void {
+  const fenceable = mayHaveLeftRecovery(e);
   // A newer epoch means that votes were lost unnoticed. The code below takes the newest cluster state to be
   // that of this epoch.
   if (k.registry !== null && k.registry.epoch > e.epoch) {
@@ -58,7 +57,7 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
     return abandon(k, turn, e, 0);
   }
   if (!hasLease(k)) {
-    const waits = e.phase === 'establish' || (e.phase === 'epoch' && e.cause === 'claim');
+    const waits = phase === 'establish' || (phase === 'epoch' && e.cause === 'claim');
     if (waits && mayWait(k, e)) return keepWaiting(k, turn, 'lost the majority of the votes');
     if (fenceable) return fail(k, turn, 'lost the majority of the votes');
     note(k, turn, 'election-aborted', { why: 'lost the majority of the votes' });
@@ -77,7 +76,7 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
     note(k, turn, 'election-aborted', { why });
     return abandon(k, turn, e, 0);
   }
-  switch (e.phase) {
+  switch (phase) {
     case 'fencing-command':
       return askFencing(k, turn, e);
     case 'promote':
@@ -89,7 +88,7 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election): void {
     case 'names':
       return walkNames(k, turn, e);
     default:
-      return;
+      return phase satisfies never;
   }
 }
 

@@ -5,16 +5,37 @@ import type { SyncRow } from './effects.js';
 import type { Confirmation } from './master-state.js';
 import type { Registry } from './types.js';
 
-export type ElectionPhase =
-  | 'gather'
-  | 'vote'
-  | 'catch-up'
-  | 'freeze'
-  | 'fencing-command'
-  | 'promote'
-  | 'epoch'
-  | 'establish'
-  | 'names';
+/** The phases after the candidate has shown that no commit is missing (election/promotion.ts). */
+export type PromotionPhase = 'fencing-command' | 'promote' | 'epoch' | 'establish' | 'names';
+
+export type ElectionPhase = 'gather' | 'vote' | 'catch-up' | 'freeze' | PromotionPhase;
+
+interface PhaseTraits {
+  /** The candidate has not yet shown that no commit is missing. */
+  readonly undecided: boolean;
+  /**
+   * The candidate builds the proof about its WAL, or waits with it. That may take long, so it keeps polling
+   * the voters. The proof holds only while it has the local vote.
+   */
+  readonly proves: boolean;
+  /** The server is writable. The cluster state of the new epoch is being written, or has been written. */
+  readonly writes: boolean;
+  /** The commit hold is about to be released, so the guard must be armed. */
+  readonly needsGuard: boolean;
+}
+
+/** A rule that applies to several phases reads a trait here, so that a new phase must answer it. */
+export const phases: Readonly<Record<ElectionPhase, PhaseTraits>> = {
+  gather: { undecided: true, proves: false, writes: false, needsGuard: false },
+  vote: { undecided: true, proves: false, writes: false, needsGuard: false },
+  freeze: { undecided: true, proves: true, writes: false, needsGuard: false },
+  'catch-up': { undecided: true, proves: true, writes: false, needsGuard: false },
+  'fencing-command': { undecided: false, proves: true, writes: false, needsGuard: false },
+  promote: { undecided: false, proves: false, writes: false, needsGuard: false },
+  epoch: { undecided: false, proves: false, writes: true, needsGuard: false },
+  establish: { undecided: false, proves: false, writes: true, needsGuard: true },
+  names: { undecided: false, proves: false, writes: true, needsGuard: true },
+};
 
 /** Something that an election does at most once in a phase. */
 export type ElectionStep =

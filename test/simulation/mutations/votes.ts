@@ -224,11 +224,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'a claim that waited under the commit hold does not arm the guard',
-    replacements: one(
-      'core/guard-deadline.js',
-      "role.phase !== 'establish' &&\n                role.phase !== 'names'",
-      'true',
-    ),
+    replacements: one('core/guard-deadline.js', '!phases[role.phase].needsGuard', 'true'),
     scenario: 'I22 a promotion that waited',
     caughtBy: ['S1'],
   },

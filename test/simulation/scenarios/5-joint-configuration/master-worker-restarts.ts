@@ -84,11 +84,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim that holds commits asks for its votes again',
-      replacements: one(
-        'core/election/promotion.js',
-        "(e.phase === 'epoch' && e.cause === 'claim')",
-        'false',
-      ),
+      replacements: one('core/election/promotion.js', "(phase === 'epoch' && e.cause === 'claim')", 'false'),
       shows: /server-retired/,
     },
   },
