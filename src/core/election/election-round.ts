@@ -56,6 +56,7 @@ export function startElection(
     byOperator: false,
     lossAccepted: false,
     holdProven: false,
+    heldFrom: null,
     rivalsUntil: Number.NEGATIVE_INFINITY,
     sent: new Set(),
     sentTo: { pointed: new Set(), stopped: new Set(), resumed: new Set() },

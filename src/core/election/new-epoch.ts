@@ -133,19 +133,17 @@ function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncRow): boolean 
  * accepts no session from this worker.
  */
 function hasFlushedHeld(k: Keeper, e: Election, name: string): boolean {
-  const lsn = heldFrom.get(e)?.lsn ?? null;
+  const lsn = e.heldFrom?.lsn ?? null;
   return lsn !== null && flushedBy(k, lsn).has(name);
 }
 
 /** The end of the WAL when the commit hold was known to be in force. No later commit was acknowledged. */
-const heldFrom = new WeakMap<Election, { readonly since: number; lsn: Lsn | null }>();
-
 function heldLsn(k: Keeper, turn: Turn, e: Election): Lsn | null {
-  const own = ownLink(k);
-  const known = heldFrom.get(e) ?? { since: k.now, lsn: null };
-  heldFrom.set(e, known);
-  if (known.lsn === null && seenSince(own, known.since)) known.lsn = own.obs?.received ?? null;
-  if (known.lsn === null) observe(k, turn, own, 0);
+  const local = ownLink(k);
+  e.heldFrom ??= { since: k.now, lsn: null };
+  const known = e.heldFrom;
+  if (known.lsn === null && seenSince(local, known.since)) known.lsn = local.obs?.received ?? null;
+  if (known.lsn === null) observe(k, turn, local, 0);
   return known.lsn;
 }
 

@@ -21,6 +21,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     change: null,
     changeHeldAt: Number.NEGATIVE_INFINITY,
     changeAfter: k.now,
+    atRest: null,
     establishedVersion: -1,
     establishedLsn: noLsn,
     establishedVoters: '',

@@ -11,7 +11,6 @@ import {
   mustStopFirst,
   stoppedConninfo,
 } from '../detection/following.js';
-import type { Lsn } from '../formats/lsn.js';
 import { hasOwnWal } from '../history/own-wal.js';
 import { forksBefore, isOtherHistory, isSettled } from '../history/ranking.js';
 import { heldVoters, isNewlyHeld, meetsSync } from '../lease/lease.js';
@@ -35,25 +34,20 @@ const ownStopBoundMs = 3000;
  */
 const othersBoundMs = 1000;
 
-/** When each node was last seen not to have stopped. */
-const stoppedAfter = new WeakMap<Link, number>();
 /** A WAL receiver that is just starting does not show yet, and may receive WAL before it ends (P37). */
 const restMs = 100;
 
 export function noteNotStopped(k: Keeper, link: Link): void {
-  stoppedAfter.set(link, k.now);
+  link.notStoppedAt = k.now;
 }
 
 /** For a node that was told to stop and shows no stream: true once that has lasted for `restMs`. */
 export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
-  const restsFrom = (stoppedAfter.get(link) ?? Number.NEGATIVE_INFINITY) + restMs;
+  const restsFrom = link.notStoppedAt + restMs;
   if (link.obsAt >= restsFrom) return true;
   if (due(k, turn, restsFrom)) observe(k, turn, link, 0);
   return false;
 }
-
-/** Since when each node has been seen waiting for WAL at the same position. */
-const waits = new WeakMap<Link, { readonly replayed: Lsn; readonly since: number }>();
 
 /**
  * True if the node might report less WAL than it has. Its receiver may have reached the end of its timeline,
@@ -66,9 +60,9 @@ const waits = new WeakMap<Link, { readonly replayed: Lsn; readonly since: number
 export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): boolean {
   if (!hasOpenBallot(obs, epoch)) return false;
   if (!obs.waitsForWal) return true;
-  const before = waits.get(link);
+  const before = link.walWait;
   if (before?.replayed === obs.replayed) return link.obsAt < before.since + restMs;
-  waits.set(link, { replayed: obs.replayed, since: link.obsDoneAt });
+  link.walWait = { replayed: obs.replayed, since: link.obsDoneAt };
   return true;
 }
 

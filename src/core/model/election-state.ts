@@ -103,6 +103,11 @@ export interface Election extends Confirmation {
   lossAccepted: boolean;
   /** The commit hold is proven: this server acknowledges nothing. */
   holdProven: boolean;
+  /**
+   * Since when the commit hold is known to be in force, and the end of the WAL at the first poll after that.
+   * No later commit was acknowledged.
+   */
+  heldFrom: { readonly since: number; lsn: Lsn | null } | null;
   /** Until when a rival candidate may still trust its votes. */
   rivalsUntil: number;
   /** Steps taken in this phase. */

@@ -2,7 +2,7 @@
 
 import type { Lsn } from '../formats/lsn.js';
 import type { RequestState, SyncRow } from './effects.js';
-import type { Voter } from './types.js';
+import type { Observation, Registry, Voter } from './types.js';
 
 export interface Master {
   readonly kind: 'master';
@@ -21,6 +21,11 @@ export interface Master {
   changeHeldAt: number;
   /** Start no change of the synchronous set before this time. */
   changeAfter: number;
+  /**
+   * The inputs of the last turn that found nothing to change in the synchronous set. While they stay the same,
+   * the set is not planned again.
+   */
+  atRest: { readonly obs: Observation; readonly registry: Registry; readonly wish: Wish } | null;
   /** The version of the cluster state that is known to be on a majority. */
   establishedVersion: number;
   /** A standby that has flushed up to here has that version. */

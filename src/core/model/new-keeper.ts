@@ -38,6 +38,9 @@ export function newLink(voter: string, now: number): Link {
     comparedWithStart: null,
     saidFailure: null,
     startingSince: null,
+    notStoppedAt: Number.NEGATIVE_INFINITY,
+    walWait: null,
+    lastChange: null,
   };
 }
 

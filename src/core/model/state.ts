@@ -110,6 +110,12 @@ export interface Link {
   saidFailure: string | null;
   /** Since when that voter has answered only "starting up" or "shutting down". */
   startingSince: number | null;
+  /** When that node's stream was last seen not to have stopped (election/stopping.ts). */
+  notStoppedAt: number;
+  /** Since when that node has been seen waiting for WAL at the same position (election/stopping.ts). */
+  walWait: { readonly replayed: Lsn; readonly since: number } | null;
+  /** The last change that this worker sent to that server as master (roles/reconcile-standbys.ts). */
+  lastChange: { readonly text: string; readonly at: number } | null;
 }
 
 export interface Suspicion {

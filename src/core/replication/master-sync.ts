@@ -36,20 +36,12 @@ import {
 /** How often the configuration files are read for a new desired configuration. A hint reads them at once. */
 const wishEveryMs = 5000;
 
-/**
- * The inputs of the last turn that found nothing to change. While they stay the same, the work is skipped.
- */
-const atRest = new WeakMap<
-  Master,
-  { readonly obs: Observation; readonly registry: Registry; readonly wish: Wish }
->();
-
 export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
-  const own = ownLink(k);
+  const local = ownLink(k);
   const { registry } = k;
   if (registry === null || holdAgain(k, turn, m, obs, registry)) return;
   if (m.wishText === null || due(k, turn, m.wishAt + wishEveryMs)) {
-    if (m.change === null && send(k, turn, own, { kind: 'read-wish' })) m.wishAt = k.now;
+    if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.wishAt = k.now;
   }
   // First finish a change that is under way, and lift a commit hold that it left.
   const wish = wishOf(k, turn, m, registry) ?? (m.change === null && obs.names !== holdNames ? null : noWish);
@@ -57,12 +49,12 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   m.wishedMembers = wish.members;
   if (m.change !== null) return walkSyncChange(k, turn, m, wish);
   noteAsync(k, turn, m, registry);
-  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(own)) return;
+  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local)) return;
   const managed = isManaged(registry) || m.appliedNames !== null;
   // An abandoned first change left its commit hold. Nothing is managed yet, so restore the operator's value.
   const isLeftOver = !managed && obs.names === holdNames;
-  if (isLeftOver && send(k, turn, own, { kind: 'set-names', names: alteredNames(m) })) {
-    own.obsAt = Number.NEGATIVE_INFINITY;
+  if (isLeftOver && send(k, turn, local, { kind: 'set-names', names: alteredNames(m) })) {
+    local.obsAt = Number.NEGATIVE_INFINITY;
     return;
   }
   if (managed && restoreNames(k, turn, m, obs, registry, wish)) return;
@@ -72,7 +64,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
   noteStrictMode(k, turn, m, lost);
   const anyLost = registry.syncMembers.some(lost);
-  const before = atRest.get(m);
+  const before = m.atRest;
   if (!anyLost && before?.obs === obs && before.registry === registry && before.wish === wish) return;
   const available = desiredSync(syncRowOf(registry), wish, {
     streams: (name) =>
@@ -91,7 +83,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
     return;
   const step = nextSyncStep(syncRowOf(registry), desired);
-  if (step === null && !anyLost) atRest.set(m, { obs, registry, wish });
+  if (step === null && !anyLost) m.atRest = { obs, registry, wish };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
   walkSyncChange(k, turn, m, wish);

@@ -112,8 +112,6 @@ function goesByAnotherName(k: Keeper, link: Link, obs: Observation, self: Voter)
   );
 }
 
-/** The last change that was sent to each server. */
-const lastChange = new WeakMap<Link, { readonly text: string; readonly at: number }>();
 /**
  * A change is repeated at this interval, because it has no effect while a configuration file has an error.
  */
@@ -121,17 +119,17 @@ const changeAgainMs = 1000;
 
 const textOf = (command: Command) => JSON.stringify(command);
 
-const isAskedAgain = (link: Link, command: Command) => lastChange.get(link)?.text === textOf(command);
+const isAskedAgain = (link: Link, command: Command) => link.lastChange?.text === textOf(command);
 
 /** Sends a change. That makes the last observation stale, so the next poll follows at once. */
 function change(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
-  const last = lastChange.get(link);
-  if (last !== undefined && isAskedAgain(link, command) && !due(k, turn, last.at + changeAgainMs)) {
+  const last = link.lastChange;
+  if (last !== null && isAskedAgain(link, command) && !due(k, turn, last.at + changeAgainMs)) {
     observe(k, turn, link, 5 + (k.now - last.at) / 2);
     return false;
   }
   if (!send(k, turn, link, command)) return false;
-  lastChange.set(link, { text: textOf(command), at: k.now });
+  link.lastChange = { text: textOf(command), at: k.now };
   link.obs = null;
   link.obsAt = Number.NEGATIVE_INFINITY;
   return true;

@@ -126,6 +126,14 @@ test('the core has no clock, no timer, no randomness, no I/O', () => {
   }
 });
 
+test('the core keeps its state in the model, and caches only what follows from a cluster state', () => {
+  for (const { path, text } of source.filter((file) => folderOf(file.path) === 'core')) {
+    assert.doesNotMatch(text, /^(export )?let /m, path);
+    // A cluster state is immutable, so a cache with that key cannot remember an event.
+    assert.doesNotMatch(text, /new Weak(Map|Set)\b(?!<\s*Registry\b)/, path);
+  }
+});
+
 test('nothing silences the compiler', () => {
   for (const { path, text } of [...source, ...tests])
     assert.doesNotMatch(text, /\/\/ *@ts-\w|biome-ignore lint\/suspicious/, path);
