@@ -15,9 +15,9 @@ export interface SettingsOptions extends ConnectionOptions {
  */
 const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
-function flagsOf({ name, value }: Definition): string {
+function flagsOf({ name, type }: Definition): string {
   const short = name === 'data_directory' ? '-D, ' : '';
-  return `${short}--${flagName(name)} <${value.toLowerCase()}>`;
+  return `${short}--${flagName(name)} <${type.placeholder.toLowerCase()}>`;
 }
 
 /** `used` limits the flags to the settings that the command reads. The default is all settings. */
@@ -30,7 +30,7 @@ export function addSettingsOptions(command: Command, used?: readonly SettingName
     const fallback = definition.fallback ? ` (default ${definition.fallback})` : '';
     command.addOption(new Option(flagsOf(definition), definition.meaning + fallback));
     for (const alias of definition.aliases ?? [])
-      command.addOption(new Option(`--${flagName(alias)} <${definition.value}>`).hideHelp());
+      command.addOption(new Option(`--${flagName(alias)} <${definition.type.placeholder}>`).hideHelp());
   }
   return command.optionsGroup('Options:');
 }

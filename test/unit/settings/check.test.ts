@@ -37,6 +37,12 @@ test('with a name alone every setting has its documented default', () => {
   assert.equal(settings?.binDirectory, null);
 });
 
+test('the settings hold the conninfo once, under the key that the log leaves out', () => {
+  const { settings } = judged({ node_name: 'n1', conninfo: 'host=a password=geheim' });
+  const holders = Object.entries(settings ?? {}).filter(([, value]) => String(value).includes('geheim'));
+  assert.deepEqual(holders, [['ownConninfo', 'host=a password=geheim']]);
+});
+
 test('lag_history_interval is 0, or at least one second', () => {
   const interval = (text: string) =>
     judged({ node_name: 'n1', lag_history_interval: text }).settings?.lagHistoryIntervalMs;

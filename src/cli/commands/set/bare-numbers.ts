@@ -6,7 +6,7 @@ import { withUnit } from '../../../text/setting-units.js';
 import { parseQuantity } from '../../../text/setting-values.js';
 
 function keeperUnitOf(name: string): string | null {
-  const kind = definitionOf(name.slice(keeperPrefix.length))?.value;
+  const kind = definitionOf(name.slice(keeperPrefix.length))?.type.placeholder;
   return kind === 'DURATION' ? 's' : kind === 'SIZE' ? 'B' : null;
 }
 
