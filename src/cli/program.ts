@@ -122,7 +122,7 @@ function addStatus(program: Command, finish: Finish): void {
     .option('--json', 'print JSON')
     .option('--watch [interval]', 'refresh until interrupted (default: every second)')
     .action(async (options) => {
-      const { runStatus } = await import('./commands/status.js');
+      const { runStatus } = await import('./commands/status/status.js');
       finish(await runStatus(options));
     });
 }
@@ -231,6 +231,7 @@ function addFailover(program: Command, finish: Finish): void {
     .argument('<node>', 'the standby to promote');
   addConnectionOptions(command)
     .option('--accept-data-loss', 'promote even without a majority, or if commits may be lost')
+    .option('--despite-maintenance', 'promote even if the node is in maintenance')
     .option('--dry-run', 'only show the situation and what could be lost')
     .option('--yes', 'do not ask for confirmation')
     .option('--timeout <duration>', 'how long to wait', '60s')

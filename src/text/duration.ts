@@ -48,3 +48,11 @@ export function formatDuration(ms: number): string {
   }
   return `${Math.round(ms * 1000) / 1000}ms`;
 }
+
+/** A rounded age, such as '3 min' or '2 h'. */
+export function ageText(ms: number): string {
+  const seconds = Math.max(0, Math.round(ms / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} d`;
+}

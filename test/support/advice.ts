@@ -1,15 +1,16 @@
 /** Asks `explain` and `check` on a real cluster, follows their advice, and sets up what they have to find. */
+
 import assert from 'node:assert/strict';
 import type pg from 'pg';
-import type { Finding } from '../../src/cli/cluster/finding.js';
-import type { Forecast } from '../../src/cli/cluster/forecast.js';
+import type { Explanation } from '../../src/cli/commands/explain.js';
+import type { Finding } from '../../src/cli/diagnosis/finding.js';
 import { keeperRole, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from './command-line.js';
 import { parsed } from './outcomes.js';
 
-export async function forecastOn({ server }: TestNode): Promise<Forecast> {
-  return parsed<Forecast>(await pgkeeper(['explain', '--json', '-d', server.conninfo(keeperRole)]));
+export async function forecastOn({ server }: TestNode): Promise<Explanation> {
+  return parsed<Explanation>(await pgkeeper(['explain', '--json', '-d', server.conninfo(keeperRole)]));
 }
 
 export async function findingsOn({ server }: TestNode): Promise<readonly Finding[]> {

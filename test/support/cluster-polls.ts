@@ -4,8 +4,8 @@
 
 import type { ClusterPoll, NodePoll } from '../../src/cli/cluster/cluster-poll.js';
 import type { ObstacleFacts } from '../../src/cli/cluster/obstacle-facts.js';
+import type { ServerFacts } from '../../src/cli/cluster/server-facts.js';
 import type { Answered, RegisteredNode } from '../../src/cli/cluster/server-poll.js';
-import type { ServerFacts } from '../../src/cli/commands/check/facts.js';
 import { parseLsn } from '../../src/core/formats/lsn.js';
 import type { Observation, Registry, Voter } from '../../src/core/model/types.js';
 import type { Failure } from '../../src/postgres/client/failure.js';

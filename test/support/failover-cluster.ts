@@ -2,10 +2,11 @@
  * The fixture of failover tests: a settled cluster, a client that follows the master, pinned clients and a
  * write audit.
  */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { pollCluster } from '../../src/cli/cluster/cluster-poll.js';
-import { statusOf } from '../../src/cli/commands/status.js';
+import { statusOf } from '../../src/cli/diagnosis/status.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import type { TestServer } from '../../src/testbed/server.js';

@@ -6,7 +6,7 @@
 import { cpSync, existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Forecast } from '../../src/cli/cluster/forecast.js';
+import type { Explanation } from '../../src/cli/commands/explain.js';
 import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { endEverythingIn } from '../../src/testbed/leftovers.js';
 import { until } from '../../src/testbed/until.js';
@@ -57,7 +57,7 @@ export class FaultScene {
   readonly #writtenOff = new Set<number>();
   #removed = false;
   /** Set by `crashMaster`: what `explain` said before, and when the operator followed its advice. */
-  #crash: { readonly forecast: Forecast; readonly at: number; advisedAt: number } | null = null;
+  #crash: { readonly forecast: Explanation; readonly at: number; advisedAt: number } | null = null;
 
   constructor(options: SceneOptions) {
     this.options = options;
@@ -175,7 +175,7 @@ export class FaultScene {
   }
 
   /** Asks `explain`, then kills the master's server or its whole host. The suite compares the outcome. */
-  async crashMaster(what: 'server' | 'host'): Promise<Forecast> {
+  async crashMaster(what: 'server' | 'host'): Promise<Explanation> {
     const forecast = await forecastOn(this.master);
     this.strike();
     if (what === 'host') await this.killAll(this.master);

@@ -53,7 +53,7 @@ begin
         perform pgkeeper.link_close(link);
         raise; -- this session was cancelled
       end if;
-      answer := jsonb_build_object('failure', 'no answer in time')::text;
+      answer := jsonb_build_object('failure', 'no answer in time', 'cause', 'timeout')::text;
   end;
   perform pgkeeper.link_close(link);
   return answer::jsonb;

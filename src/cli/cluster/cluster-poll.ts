@@ -264,18 +264,6 @@ async function removalIn(client: pg.Client, name: string): Promise<string | null
   }
 }
 
-/** The warning about a connected server that is not a registered node, or null. */
-export function strangerText({ stranger }: ClusterPoll): string | null {
-  if (stranger === undefined || stranger === null) return null;
-  const { name, removedAt: at, hasWorker, isWritable } = stranger;
-  const removal = at === null ? '' : ` (removed at ${at})`;
-  const writes = isWritable ? '. It accepts writes that the cluster will never have: stop it' : '';
-  const worker = hasWorker
-    ? 'Its worker still runs but only watches; stop it with: systemctl disable --now pgkeeper'
-    : 'No worker manages it';
-  return `the connected server, ${name}, is not a node of this cluster${removal}${writes}. It has no vote and is never promoted. ${worker}`;
-}
-
 /** The connected server counts as reachable even if this host cannot reach its registered address. */
 async function pollOrAsked(
   registry: Registry,
@@ -354,13 +342,34 @@ export function syncOf(registry: Registry): SyncMode {
  * True if the master accepts connections but its commits wait. Either too few nodes replicate from it, or the
  * synchronous set is being changed.
  */
-export function holdsCommits({ nodes, registry }: ClusterPoll): boolean {
-  const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
-  return master?.inRecovery === false && master.names === holdNames;
+export function holdsCommits(cluster: ClusterPoll): boolean {
+  return masterOf(cluster)?.observation.names === holdNames;
 }
 
 export function answered(node: NodePoll | undefined): Answered | null {
   return node?.poll.kind === 'answered' ? node.poll : null;
+}
+
+export function nodeOf({ nodes }: ClusterPoll, name: string | null): NodePoll | undefined {
+  return nodes.find(({ voter }) => voter.name === name);
+}
+
+/** Null if that node or witness is unknown, or does not answer. */
+export function answerOf(cluster: ClusterPoll, name: string | null): Answered | null {
+  return answered(nodeOf(cluster, name));
+}
+
+/** The registered master. Null unless it answers and is writable. */
+export function masterOf(cluster: ClusterPoll): Answered | null {
+  const poll = answerOf(cluster, cluster.registry.master);
+  return poll?.observation.inRecovery === false ? poll : null;
+}
+
+/** The nodes that answer, without the witnesses. */
+export function answeringNodes({ nodes }: ClusterPoll): readonly (NodePoll & { readonly poll: Answered })[] {
+  return nodes.flatMap(({ voter, poll }) =>
+    voter.kind === 'node' && poll.kind === 'answered' ? [{ voter, poll }] : [],
+  );
 }
 
 /** Names of the voters whose vote the master holds. */

@@ -1,6 +1,7 @@
 /** The quorum mode of the workers. Each worker uses its own setting, so the mode is per node. Pure. */
-import { areTwoNodes, twoNodesWarning } from '../../core/lease/two-nodes.js';
-import { answered, type ClusterPoll, type NodePoll } from './cluster-poll.js';
+
+import { neededOf } from '../../core/lease/lease.js';
+import { answered, type ClusterPoll, heldByMaster, type NodePoll } from './cluster-poll.js';
 
 type Quorum = 'auto' | 'strict';
 
@@ -19,6 +20,17 @@ function isStrict(node: NodePoll): boolean {
   return (poll?.workerSettings?.quorum ?? poll?.keeperSettings['quorum']) === 'strict';
 }
 
+/** How many voters there are, how many votes the master needs, and how many it is seen to hold. */
+export function votesOfMaster(cluster: ClusterPoll): { voters: number; needed: number; held: number } {
+  const { registry } = cluster;
+  const held = heldByMaster(cluster);
+  return {
+    voters: registry.voters.length,
+    needed: neededOf(registry, quorumOf(cluster, registry.master)),
+    held: registry.voters.filter(({ name }) => held.has(name)).length,
+  };
+}
+
 /** Returns null if all reachable nodes have the same mode. */
 export function mixedQuorum(cluster: ClusterPoll): string | null {
   const answering = cluster.nodes.filter((node) => node.voter.kind === 'node' && answered(node) !== null);
@@ -27,14 +39,4 @@ export function mixedQuorum(cluster: ClusterPoll): string | null {
   const names = (nodes: readonly NodePoll[]) => nodes.map(({ voter }) => voter.name).join(', ');
   const auto = names(answering.filter((node) => !strict.includes(node)));
   return `quorum is strict on ${names(strict)} and auto on ${auto}, and each worker uses its own setting: with two nodes, ${auto} may be master without a majority`;
-}
-
-/** The warning about two nodes without a witness. Null if there is a third voter. */
-export function twoNodesText(cluster: ClusterPoll): string | null {
-  const { voters, master } = cluster.registry;
-  if (!areTwoNodes(voters)) return null;
-  const mixed = mixedQuorum(cluster);
-  return mixed === null
-    ? twoNodesWarning(voters, quorumOf(cluster, master))
-    : `${mixed}, but the other node may not; set the same pg_keeper.quorum on both, and add a third node or a witness`;
 }

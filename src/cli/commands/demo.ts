@@ -16,7 +16,7 @@ import { messageOf } from '../../text/error-text.js';
 import { shellWord } from '../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, say, tableLines } from '../terminal/output.js';
-import { runStatus } from './status.js';
+import { runStatus } from './status/status.js';
 
 export interface DemoOptions {
   readonly nodes?: string;

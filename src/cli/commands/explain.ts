@@ -4,14 +4,17 @@
  */
 
 import { formatBytes } from '../../text/bytes.js';
-import type { Finding } from '../cluster/finding.js';
-import { type Forecast, forecastOf, outageLines } from '../cluster/forecast.js';
-import { pollLogical, slotRisks } from '../cluster/logical-findings.js';
+import { pollFollowing } from '../cluster/following-probe.js';
+import { pollMoveFacts } from '../cluster/move-facts.js';
 import { pollFromAnywhere, sayNotes } from '../cluster/server-down.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+import type { Diagnosis } from '../diagnosis/diagnose.js';
+import { diagnose, findingsFor } from '../diagnosis/diagnose.js';
+import { warningText } from '../diagnosis/finding.js';
+import type { Forecast } from '../diagnosis/forecast/forecast.js';
+import { outageLines } from '../diagnosis/forecast/outage.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, wrapped } from '../terminal/output.js';
-import { followingFindings } from './check/following.js';
 
 export interface ExplainOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -24,26 +27,40 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
     throw new CommandFailure(exitCodes.failed, 'no node is registered, so there is nothing to promote', [
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
-  const election = withRefusals(forecastOf(cluster), await followingFindings(cluster, null));
-  const risks = slotRisks(await pollLogical(cluster), election.would_promote);
-  const forecast = { ...election, warnings: [...election.warnings, ...risks.map(({ text }) => text)] };
+  const [following, moveFacts] = await Promise.all([pollFollowing(cluster, null), pollMoveFacts(cluster)]);
+  const forecast = explanationOf(diagnose({ cluster, following, moveFacts }));
   if (options.json === true) printJson(forecast);
   else print(linesOf(forecast).join('\n'));
   return notes.length === 0 ? exitCodes.done : exitCodes.cannotConnect;
 }
 
-/**
- * Adds the warnings of `check` about nodes that the others could not replicate from. A poll does not show
- * that.
- */
-export function withRefusals(forecast: Forecast, following: readonly Finding[]): Forecast {
-  const refusals = following.flatMap(({ level, node, text }) =>
-    level === 'problem' ? [`${node} ${text}; pgkeeper check shows how to fix it`] : [],
-  );
-  return { ...forecast, warnings: [...forecast.warnings, ...refusals] };
+/** The shape of `pgkeeper explain --json`. Users rely on it: never rename or remove a key. */
+export interface Explanation extends Omit<Forecast, 'blockers' | 'firstWithoutObstacles'> {
+  readonly blocked_by: readonly string[];
+  readonly warnings: readonly string[];
 }
 
-export function linesOf(forecast: Forecast): readonly string[] {
+export function explanationOf(diagnosis: Diagnosis): Explanation {
+  const { forecast } = diagnosis;
+  return {
+    epoch: forecast.epoch,
+    master: forecast.master,
+    master_alive: forecast.master_alive,
+    would_promote: forecast.would_promote,
+    why: forecast.why,
+    places: forecast.places,
+    blocked_by: forecast.blockers.map(({ text }) => text),
+    way_out: forecast.way_out,
+    obstacles: forecast.obstacles,
+    lagging: forecast.lagging,
+    votes: forecast.votes,
+    commits: forecast.commits,
+    outage: forecast.outage,
+    warnings: findingsFor('explain', diagnosis).map(warningText),
+  };
+}
+
+export function linesOf(forecast: Explanation): readonly string[] {
   return [
     ...headline(forecast),
     '',
@@ -64,7 +81,7 @@ export function linesOf(forecast: Forecast): readonly string[] {
 }
 
 /** An estimate of the outage makes sense only if a node can be promoted. */
-function outageText({ outage, would_promote: next }: Forecast): readonly string[] {
+function outageText({ outage, would_promote: next }: Explanation): readonly string[] {
   if (next === null) return ['Outage: until a node can be promoted.'];
   if (outage === null) return [];
   return ['Outage:', ...outageLines(outage).map((line) => `  ${wrapped(line, '  ')}`)];
@@ -79,7 +96,7 @@ function item(text: string): string {
   return wrapped(text, '    ');
 }
 
-function headline(forecast: Forecast): readonly string[] {
+function headline(forecast: Explanation): readonly string[] {
   const { master, epoch, master_alive: alive, would_promote: next, why } = forecast;
   const now = alive
     ? `The master is ${master} (epoch ${epoch}). If it failed now,`
@@ -89,7 +106,7 @@ function headline(forecast: Forecast): readonly string[] {
 }
 
 /** A node with an obstacle is named, not counted as missing: low counts would suggest that it is down. */
-function requirements(forecast: Forecast): readonly string[] {
+function requirements(forecast: Explanation): readonly string[] {
   const { votes, obstacles } = forecast;
   const needed = new Set(obstacles.filter(({ blocks }) => blocks).map(({ node }) => node));
   const available = (count: number): string => (needed.size === 0 ? `, ${count} available` : '');
@@ -101,7 +118,7 @@ function requirements(forecast: Forecast): readonly string[] {
   ];
 }
 
-function durabilityLines({ commits }: Forecast): readonly string[] {
+function durabilityLines({ commits }: Explanation): readonly string[] {
   const { sync, sync_mode: mode, max_failover_lag_bytes: limit } = commits;
   if (sync !== 'off')
     return mode === 'strict' ? ['sync_mode is strict: without a synchronous standby, commits wait.'] : [];
@@ -112,7 +129,7 @@ function durabilityLines({ commits }: Forecast): readonly string[] {
       ];
 }
 
-function commitsText({ commits, master }: Forecast): string {
+function commitsText({ commits, master }: Explanation): string {
   const { sync, members, needed, must_be_present: must } = commits;
   if (sync === 'off')
     return 'synchronous replication is off, so commits that only the master has would be lost';

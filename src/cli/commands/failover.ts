@@ -3,11 +3,11 @@
  * Shows what is missing and what could be lost, asks for confirmation, then sends the failover request to
  * that node's worker.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
-import { formatLsn } from '../../core/formats/lsn.js';
-import { pauseOf } from '../../core/model/plan.js';
+import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import {
@@ -16,7 +16,6 @@ import {
   resumeLockClass,
   resumeLockObject,
 } from '../../postgres/voting/operator-lock.js';
-import { parseDuration } from '../../text/duration.js';
 import {
   answered,
   type ClusterPoll,
@@ -24,67 +23,40 @@ import {
   pollCluster,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
-import { durabilityOf } from '../cluster/durability.js';
-import { type Forecast, forecastOf, pausedText } from '../cluster/forecast.js';
-import { missingCommitsText } from '../cluster/missing-commits.js';
-import { neverPromoted } from '../cluster/never-promoted.js';
-import type { Obstacle } from '../cluster/obstacles.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { answerBoundMs, connect, withSession } from '../connection/session.js';
+import { forecastOf } from '../diagnosis/forecast/forecast.js';
+import type { Outlook } from '../diagnosis/moves/failover.js';
+import { outlookOf } from '../diagnosis/moves/failover.js';
 import { confirm } from '../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, say, wrapped } from '../terminal/output.js';
+import { timeoutOf } from '../terminal/timeout-option.js';
 import { unknownNode } from '../terminal/unknown-node.js';
 
 export interface FailoverOptions extends ConnectionOptions {
   readonly acceptDataLoss?: boolean;
+  readonly despiteMaintenance?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
   readonly json?: boolean;
   readonly timeout: string;
 }
 
-/** What the operator must know before confirming. `--json` prints it. */
-interface Outlook {
-  readonly target: string;
-  readonly epoch: number;
-  readonly last_master: string | null;
-  readonly received: string;
-  /** Voters that do not answer. */
-  readonly gone: readonly string[];
-  /** True if no majority is reachable. The failover then removes the unreachable voters. */
-  readonly majority_lost: boolean;
-  /** Unreachable nodes that may have acknowledged commits which the target lacks. */
-  readonly awaited: readonly string[];
-  /** Why the target may lack acknowledged commits that the election cannot give it. */
-  readonly lacks_commits: string | null;
-  readonly blocked_by: readonly string[];
-  /** The obstacles on the target and on the nodes that an election needs. */
-  readonly obstacles: readonly Obstacle[];
-  /** An unreachable master that was not fenced because of a pause, and that may still acknowledge commits. */
-  readonly unfenced: string | null;
-  /**
-   * True if synchronous replication is configured and no other node is reachable. It then ends or is
-   * degraded.
-   */
-  readonly loses_sync: boolean;
-  /** True if commits then wait for a standby, because the target has sync_mode = strict. */
-  readonly commits_wait: boolean;
-  readonly needs_acceptance: boolean;
-}
-
 export async function runFailover(target: string, options: FailoverOptions): Promise<ExitCode> {
-  const timeout = parseDuration(options.timeout);
-  if (timeout.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${timeout.message}`);
+  const timeoutMs = timeoutOf(options);
   const cluster = await withSession(conninfoOf(options), pollCluster);
   if (cluster === null) throw unknownNode(null, target);
   const node = standbyNamed(cluster, target);
   const outlook = outlookOf(cluster, node);
   if (options.json !== true) for (const line of linesOf(outlook)) say(line);
+  if (options.dryRun === true && isInMaintenance(cluster.registry, target))
+    say(`${target} is in maintenance, so its promotion needs --despite-maintenance.`);
   if (options.dryRun === true) {
-    if (options.json === true) printJson(outlook);
+    if (options.json === true) printJson(failoverJson(outlook));
     return exitCodes.done;
   }
+  refuseMaintenance(cluster, target, options);
   refuseObstacles(outlook, options);
   if (outlook.needs_acceptance && options.acceptDataLoss !== true)
     throw new CommandFailure(
@@ -104,15 +76,35 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
       pausedVersion: pauseOf(cluster.registry) === null ? null : cluster.registry.version,
       target,
       acceptLoss: options.acceptDataLoss === true,
-      timeoutMs: timeout.ms,
+      timeoutMs,
       epoch: cluster.registry.epoch,
     });
   } finally {
     await session.client.end().catch(() => undefined);
   }
-  if (options.json === true) printJson({ ...outlook, master: target });
+  if (options.json === true) printJson({ ...failoverJson(outlook), master: target });
   else print(`${target} is master.`);
   return exitCodes.done;
+}
+
+export function failoverJson({
+  blockers,
+  ...outlook
+}: Outlook): Omit<Outlook, 'blockers'> & { blocked_by: string[] } {
+  return { ...outlook, blocked_by: blockers.map(({ text }) => text) };
+}
+
+/** Only a master can end a maintenance, so the refusal needs a way out. Scripts have used --accept-data-loss for it. */
+export function refuseMaintenance(
+  { registry }: ClusterPoll,
+  target: string,
+  { despiteMaintenance, acceptDataLoss }: Partial<FailoverOptions>,
+): void {
+  if (!isInMaintenance(registry, target) || despiteMaintenance === true || acceptDataLoss === true) return;
+  throw new CommandFailure(exitCodes.refused, `${target} is not promoted: it is in maintenance`, [
+    'Choose another node: pgkeeper explain ranks them.',
+    `If nobody works on its server: pgkeeper failover ${target} --despite-maintenance`,
+  ]);
 }
 
 /** --accept-data-loss lets the election proceed without other nodes. It removes no obstacle on the target. */
@@ -166,63 +158,14 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   return node;
 }
 
-export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
-  const forecast: Forecast = forecastOf(cluster);
-  const observation = answered(node)?.observation;
-  const gone = cluster.nodes.filter(({ poll }) => poll.kind === 'silent').map(({ voter }) => voter.name);
-  const others = cluster.nodes.filter((other) => other !== node && other.voter.kind === 'node');
-  const obstacles = forecast.obstacles.filter(
-    (one) => one.blocks || (one.lasting && one.node === node.voter.name),
-  );
-  // A voter with an obstacle is reachable, so it is not removed.
-  const answering = new Set(obstacles.filter(({ blocks }) => blocks).map((one) => one.node)).size;
-  const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
-  // Priority 0, a pause and max_failover_lag only prevent automatic promotion. None of them guards a commit
-  // that synchronous replication has confirmed.
-  const harmless = [neverPromoted(cluster)?.text, pausedText, forecast.lagging?.text];
-  const lacksCommits = missingCommitsText(cluster, node.voter.name);
-  const isLoss =
-    majorityLost || lacksCommits !== null || forecast.blocked_by.some((block) => !harmless.includes(block));
-  const unfenced = unfencedMaster(cluster, isLoss);
-  const losesSync = cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null);
-  return {
-    target: node.voter.name,
-    epoch: forecast.epoch,
-    last_master: forecast.master,
-    received: `${observation?.timeline ?? 0}:${formatLsn(observation?.received ?? (0n as never))}`,
-    gone,
-    majority_lost: majorityLost,
-    awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
-    blocked_by: [...new Set([...obstacles.map(({ text }) => text), ...forecast.blocked_by])],
-    obstacles,
-    lacks_commits: lacksCommits,
-    unfenced,
-    loses_sync: losesSync,
-    commits_wait: losesSync && durabilityOf(cluster, node.voter.name)?.syncMode === 'strict',
-    needs_acceptance: isLoss || unfenced !== null,
-  };
-}
-
-/**
- * The same rule as pgkeeper.resume on a standby. With synchronous replication on, the old master cannot
- * commit, because it needs nodes that now follow the new master. That does not hold if data loss is accepted:
- * the old master may still reach the removed nodes, or may have entered degraded mode unseen.
- */
-function unfencedMaster({ registry, nodes }: ClusterPoll, isLoss: boolean): string | null {
-  if (pauseOf(registry) === null || (registry.syncNeeded > 0 && !isLoss)) return null;
-  return answered(nodes.find(({ voter }) => voter.name === registry.master)) === null
-    ? registry.master
-    : null;
-}
-
 function linesOf(outlook: Outlook): readonly string[] {
   const { target, gone, awaited, last_master: master } = outlook;
   const [timeline, lsn] = outlook.received.split(':');
   const lines = [
     `${target} has received WAL up to timeline ${timeline}, LSN ${lsn}. Last master: ${master ?? 'unknown'}, epoch ${outlook.epoch}.`,
     gone.length === 0 ? 'All voters are reachable.' : `Unreachable: ${gone.join(', ')}.`,
-    ...outlook.blocked_by.map((block) =>
-      block === pausedText ? 'The cluster is paused. This failover ends the pause.' : `Blocked: ${block}.`,
+    ...outlook.blockers.map(({ code, text }) =>
+      code === 'paused' ? 'The cluster is paused. This failover ends the pause.' : `Blocked: ${text}.`,
     ),
     ...outlook.obstacles.map(({ mend }) => `Fix: ${mend}`),
   ];

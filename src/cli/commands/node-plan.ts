@@ -3,13 +3,12 @@
  * `maintenance NODE on` also warns if the master lacks votes that it may need while that node is down.
  */
 
-import { neededOf } from '../../core/lease/lease.js';
-import { type ClusterPoll, heldByMaster, pollCluster } from '../cluster/cluster-poll.js';
+import { pollCluster } from '../cluster/cluster-poll.js';
 import { onMaster } from '../cluster/on-master.js';
-import { quorumOf } from '../cluster/quorum.js';
 import { call } from '../connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
+import { missingVotes } from '../diagnosis/moves/readiness.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
 
@@ -48,22 +47,6 @@ export async function runMaintenance(
 async function votesWarning(session: Session, node: string): Promise<string | null> {
   const cluster = await pollCluster(session).catch(() => null);
   return cluster === null ? null : missingVotes(cluster, node);
-}
-
-/** The warning to give before `node` is stopped. Null if the master holds the votes of all other voters. */
-export function missingVotes(cluster: ClusterPoll, node: string): string | null {
-  const { voters, master } = cluster.registry;
-  const heldVotes = heldByMaster(cluster);
-  const missing = voters.map(({ name }) => name).filter((name) => !heldVotes.has(name));
-  if (missing.every((name) => name === node)) return null;
-  const held = voters.length - missing.length;
-  const left = voters.some(({ name }) => name === node && heldVotes.has(name)) ? held - 1 : held;
-  const needed = neededOf(cluster.registry, quorumOf(cluster, master));
-  const outcome =
-    left < needed
-      ? `without ${node} only ${left} would be left and ${needed} are needed, so the master could not acknowledge commits`
-      : `without ${node} ${left} would be left, ${needed} are needed`;
-  return `${master ?? 'the master'} holds ${held} of ${voters.length} votes (missing: ${missing.join(', ')}); ${outcome}. Before you stop ${node}, wait until pgkeeper status shows all votes held`;
 }
 
 export async function runPriority(node: string, wanted: string, options: NodePlanOptions): Promise<ExitCode> {

@@ -2,6 +2,7 @@
  * `pgkeeper start`: starts a cluster that `pgkeeper stop` has stopped. No server runs, so the command first has
  * the local worker start its server. The other workers poll that server, and find the request there.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
@@ -14,11 +15,11 @@ import { localDirectory } from '../cluster/server-down.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { ownCall, strangersHint } from '../connection/server-owner.js';
 import { ConnectionFailure, withSession } from '../connection/session.js';
+import { masterProblem, standbyProblem } from '../diagnosis/moves/readiness.js';
 import { newToken } from '../requests/node-sessions.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, say } from '../terminal/output.js';
 import { timeoutOf } from '../terminal/timeout-option.js';
-import { masterProblem, standbyProblem } from './restart/readiness.js';
 
 export interface StartOptions extends ConnectionOptions {
   readonly dataDirectory?: string;

@@ -1,4 +1,5 @@
 /** The HTTP paths that read from servers, and /config. Requests for the same path share one read. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { patroniConfig, patroniNode } from '../../http/patroni-node.js';
 import { type Answer, jsonAnswer, type Route, type Routes, textAnswer } from '../../http/route.js';
@@ -6,7 +7,7 @@ import { sharedRead } from '../../http/shared-read.js';
 import { readHistory } from '../../postgres/registry/history.js';
 import { readServerDetails } from '../../postgres/upkeep/server-details.js';
 import type { ClusterPoll } from '../cluster/cluster-poll.js';
-import { statusOf } from '../commands/status.js';
+import { statusOf } from '../diagnosis/status.js';
 import { type NodeAddress, readDeadlineMs, readFromAny } from './any-node.js';
 import { type ClusterSnapshot, snapshotKeepMs } from './cluster-snapshot.js';
 import { patroniCluster } from './patroni-cluster.js';

@@ -40,7 +40,7 @@ import { SlotCopy } from '../../postgres/upkeep/slot-copy.js';
 import { endSlotSyncWorker } from '../../process/processes.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
-import { frozenSlotsWarning } from '../cluster/frozen-slots.js';
+import { frozenSlotsWarning } from '../diagnosis/subjects/frozen-slots.js';
 
 /** The interval while consumers or a new copy may be waiting for the worker. */
 const tickMs = 1000;

@@ -1,11 +1,12 @@
 /** The cluster in the shape of Patroni's `GET /cluster`. Pure. */
+
 import { addressOf } from '../../core/detection/suspicion.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
 import { answered, type ClusterPoll, type NodePoll } from '../cluster/cluster-poll.js';
-import type { ClusterStatus, ReplicaStatus } from '../cluster/cluster-status.js';
 import type { Answered } from '../cluster/server-poll.js';
-import { statusOf } from '../commands/status.js';
+import type { ClusterStatus, ReplicaStatus } from '../diagnosis/cluster-status.js';
+import { statusOf } from '../diagnosis/status.js';
 import { listenerUrlOf } from './listener-url.js';
 
 const unknown = 'unknown';

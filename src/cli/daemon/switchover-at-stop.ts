@@ -1,8 +1,12 @@
 /** `pgkeeper worker --handover`: when the master's worker is told to stop, it runs a switchover first. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { openClient, queryWithDeadline } from '../../postgres/client/connect.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { messageOf } from '../../text/error-text.js';
+import { readMoveFacts } from '../cluster/move-facts.js';
+import { warningText } from '../diagnosis/finding.js';
+import { switchoverLosses } from '../diagnosis/moves/switchover.js';
 import { untilFinished } from '../requests/switchover-request.js';
 
 /** Includes the preceding checkpoint, which may take long. systemd waits 90 s by default. */
@@ -19,6 +23,8 @@ export async function handOver(
   if (!state().startsWith('master:')) return;
   const until = performance.now() + boundMs;
   try {
+    for (const loss of switchoverLosses(await readMoveFacts(ownConninfo), null))
+      log(`warning: ${warningText(loss)}`);
     const first = await openRequest(ownConninfo);
     if (first.mine) log(`handing over before the worker stops (request ${first.id})`);
     else log(`a switchover is under way (request ${first.id}): the worker stops when it is over`);

@@ -2,6 +2,7 @@
  * What the worker does when systemd is about to stop its server's unit: for a reboot, for `systemctl stop` or
  * for a package upgrade. systemd waits meanwhile (`pgkeeper before-stop`). A master hands over first.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { openRequest } from '../../core/model/plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
@@ -11,10 +12,12 @@ import type { ServerUnit } from '../../process/systemd/server-unit.js';
 import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
-import { pollLogical, slotRisks } from '../cluster/logical-findings.js';
+import { pollMoveFacts } from '../cluster/move-facts.js';
 import { type Session, withSession } from '../connection/session.js';
+import { warningText } from '../diagnosis/finding.js';
+import { handoverTarget } from '../diagnosis/moves/handover.js';
+import { lossesOf } from '../diagnosis/moves/losses.js';
 import { untilFinished } from '../requests/switchover-request.js';
-import { handoverTarget } from './handover-target.js';
 import type { HostWatch } from './host-watch.js';
 
 /** The handover unit's TimeoutStopSec is longer than this and the stop of a server outside its unit. */
@@ -57,7 +60,7 @@ export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
 
 async function leaveCluster(options: UnitStopOptions, until: number): Promise<void> {
   const { settings, isMaster, log } = options;
-  const { ownConninfo, nodeName, handoverOnStop } = settings();
+  const { ownConninfo, handoverOnStop } = settings();
   const before = await withSession(ownConninfo, (session) => pollCluster(session));
   if (before === null) return;
   const conninfos = [ownConninfo, ...conninfosOf(before)];
@@ -68,7 +71,7 @@ async function leaveCluster(options: UnitStopOptions, until: number): Promise<vo
   if (open !== null) await finished(open.id);
   if (!handoverOnStop || !isMaster()) return;
   const id = await withSession(ownConninfo, (session) =>
-    requestSwitchover(session, nodeName, open === null ? before : null),
+    requestSwitchover(session, options, open === null ? before : null),
   );
   log(`systemd stops the server's unit: handing over first (request ${id})`);
   const request = await finished(id);
@@ -82,12 +85,17 @@ function conninfosOf({ registry }: ClusterPoll): readonly string[] {
 }
 
 /** Returns the id of the request. Throws with the reason if no node should take over. */
-async function requestSwitchover(session: Session, self: string, known: ClusterPoll | null): Promise<number> {
+async function requestSwitchover(
+  session: Session,
+  { settings, log }: UnitStopOptions,
+  known: ClusterPoll | null,
+): Promise<number> {
   const cluster = known ?? (await pollCluster(session));
   if (cluster === null) throw new Error('no node is registered');
-  const logical = await pollLogical(cluster);
-  const choice = handoverTarget(cluster, self, (name) => slotRisks(logical, name).map(({ text }) => text));
+  const facts = await pollMoveFacts(cluster);
+  const choice = handoverTarget(facts, settings().nodeName);
   if (choice.target === null) throw new Error(choice.why);
+  for (const loss of lossesOf(facts, choice.target)) log(`warning: ${warningText(loss)}`);
   const sql = 'select pgkeeper.switchover($1)::int as id';
   const { rows } = await queryWithDeadline(session.client, sql, [choice.target], 15_000);
   return Number(rows[0]?.id);

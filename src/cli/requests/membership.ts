@@ -4,11 +4,14 @@ import type pg from 'pg';
 import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
 import { nodeNameProblem } from '../../settings/check.js';
 import { pollCluster } from '../cluster/cluster-poll.js';
-import { strictWaitOf } from '../cluster/durability.js';
-import { leavingWarnings, tryLogicalPoll } from '../cluster/frozen-slots.js';
-import { twoNodesText } from '../cluster/quorum.js';
+import { tryLogicalPoll } from '../cluster/logical-poll.js';
 import type { ConnectionOptions } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
+import { diagnose } from '../diagnosis/diagnose.js';
+import { warningText } from '../diagnosis/finding.js';
+import { leavingWarnings } from '../diagnosis/subjects/frozen-slots.js';
+import { twoNodes, twoStrictNodes } from '../diagnosis/subjects/quorum.js';
+import { commitsWait } from '../diagnosis/subjects/sync.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
 import type { Waited } from './vote-wait.js';
@@ -50,10 +53,9 @@ export function showNotices(client: pg.Client): void {
 export async function warnAfterRemoval(session: Session): Promise<void> {
   const cluster = await pollCluster(session).catch(() => null);
   if (cluster === null) return;
-  const text = twoNodesText(cluster);
-  if (text !== null) say(`warning: ${text} (pgkeeper add-witness NAME CONNINFO)`);
-  const wait = strictWaitOf(cluster);
-  if (wait !== null) say(`warning: ${wait.text}; ${wait.mend}`);
+  const codes = [twoNodes, twoStrictNodes, commitsWait].map(({ code }) => code);
+  for (const found of diagnose({ cluster }).findings)
+    if (codes.includes(found.code)) say(`warning: ${warningText(found)}`);
 }
 
 export async function warnOfLeftSlots({ client }: Session, node: string): Promise<void> {

@@ -20,12 +20,12 @@ import {
   serverPollDeadlineMs,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
-import { strictWaitOf } from '../cluster/durability.js';
 import { notOnStandby } from '../cluster/on-master.js';
 import type { Answered } from '../cluster/server-poll.js';
 import { failureText } from '../connection/failure-text.js';
 import type { Session } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
+import { strictWaitOf } from '../diagnosis/subjects/held-commits.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 
 export interface NodeAnswer {

@@ -26,7 +26,7 @@ import { abandon, enterPhase, failClaim } from './election-round.js';
 /**
  * How long a candidate waits for each better-ranked one. An undisturbed election takes about half as long.
  */
-const rankDelayMs = 250;
+export const rankDelayMs = 250;
 /**
  * How much longer it waits while the best candidate is at work. On a busy machine an election takes seconds,
  * and rivals would take votes from it.
@@ -197,6 +197,6 @@ function isAtWork(k: Keeper, turn: Turn, link: Link): boolean {
 }
 
 /** The first member of R other than the master. This is how the original pg_keeper picks the next master. */
-function preferredOf(registry: Registry): string | null {
+export function preferredOf(registry: Registry): string | null {
   return registry.syncMembers.find((name) => name !== registry.master) ?? null;
 }

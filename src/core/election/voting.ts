@@ -24,7 +24,7 @@ import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
 /** How long to try for votes that a dying worker is about to give back. */
-const voteBoundMs = 400;
+export const voteBoundMs = 400;
 /** The limit in a switchover. A clean stop takes longer than a crash, and the votes are freed after it. */
 const handedVoteBoundMs = 3000;
 const handedPauseMs = 100;

@@ -45,8 +45,7 @@ export function metricsRoute(
       addHostMetrics(scrape, hostConditions());
       worker.addTo(scrape);
     }
-    const { registry } = scrape;
-    return { status: 200, headers: { 'content-type': registry.contentType }, body: await registry.metrics() };
+    return scrape.answer();
   };
   return { isOpen: false, answer };
 }

@@ -1,5 +1,6 @@
 /** The metrics of one answer. Each scrape starts empty, so a value that is unknown now is left out. */
 import { Counter, Gauge, Registry } from 'prom-client';
+import type { Answer } from '../route.js';
 
 type Labels = Readonly<Record<string, string>>;
 type Value = number | boolean | null | undefined;
@@ -28,6 +29,11 @@ export class Scrape {
     if (known.length === 0) return;
     const counter = new Counter(this.#configOf(name, help, known));
     for (const [labels, value] of known) counter.inc(labels, value);
+  }
+
+  async answer(): Promise<Answer> {
+    const { registry } = this;
+    return { status: 200, headers: { 'content-type': registry.contentType }, body: await registry.metrics() };
   }
 
   #configOf(name: string, help: string, known: readonly (readonly [Labels, number])[]) {

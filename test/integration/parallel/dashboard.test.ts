@@ -121,7 +121,7 @@ test('the dashboard', async (suite) => {
     await shows(onMaster, '.health', /^n1 has not answered since \d\d:\d\d:\d\d/);
     old.worker.killNow();
     old.server.kill();
-    await shows(page, '#warnings li', /n1 cannot be reached.*Fix: check that host/);
+    await shows(page, '#warnings li', /n1 cannot be reached.*Fix: start that server/);
     await shows(page, '.branch.broken', /no stream seenn1former master/);
     await shows(page, '.change summary', /^n1 → n[23].*without a master/);
     const links = await onMaster.locator('.others a').all();

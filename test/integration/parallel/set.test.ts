@@ -1,9 +1,9 @@
 /** `pgkeeper set`, the settings that `check` compares, and the pending restart in `status`, on one cluster. */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
-import type { ClusterStatus } from '../../../src/cli/cluster/cluster-status.js';
-import type { Finding } from '../../../src/cli/cluster/finding.js';
 import type { SettingOutcome } from '../../../src/cli/commands/set/outcome.js';
+import type { ClusterStatus } from '../../../src/cli/diagnosis/cluster-status.js';
+import type { Finding } from '../../../src/cli/diagnosis/finding.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';

@@ -2,14 +2,15 @@
  * How the advice of the SQL functions is rewritten for the command line, and the warnings that commands give
  * before work on a node.
  */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { notOnStandby } from '../../../src/cli/cluster/on-master.js';
-import { missingVotes } from '../../../src/cli/commands/node-plan.js';
 import { sqlFailure } from '../../../src/cli/connection/sql-failure.js';
+import { missingVotes } from '../../../src/cli/diagnosis/moves/readiness.js';
 import { saidOnce } from '../../../src/cli/requests/switchover-request.js';
 import { asCommandAdvice } from '../../../src/cli/terminal/command-advice.js';
 import { CommandFailure } from '../../../src/cli/terminal/exit-codes.js';

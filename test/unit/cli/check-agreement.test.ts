@@ -1,9 +1,12 @@
 /** What `check` reports about settings that must agree on all nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Finding } from '../../../src/cli/cluster/finding.js';
-import { forecastOf } from '../../../src/cli/cluster/forecast.js';
-import { findingsOfAgreement, ownWorkerFindings } from '../../../src/cli/commands/check/agreement.js';
+import type { Finding } from '../../../src/cli/diagnosis/finding.js';
+import { forecastOf } from '../../../src/cli/diagnosis/forecast/forecast.js';
+import {
+  findingsOfAgreement,
+  ownWorkerFindings,
+} from '../../../src/cli/diagnosis/prerequisites/agreement.js';
 import {
   nameThatShows,
   type ShownSettings,

@@ -1,9 +1,11 @@
 /** What `check` reports when a server refuses replication connections from other nodes. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forecastOf } from '../../../src/cli/cluster/forecast.js';
-import { judgeFollowing, type Refusal } from '../../../src/cli/commands/check/following.js';
-import { linesOf, withRefusals } from '../../../src/cli/commands/explain.js';
+import type { Refusal } from '../../../src/cli/cluster/following-probe.js';
+import { explanationOf, linesOf } from '../../../src/cli/commands/explain.js';
+import { diagnose } from '../../../src/cli/diagnosis/diagnose.js';
+import { followingFindings } from '../../../src/cli/diagnosis/subjects/following.js';
 import { clusterOf } from '../../support/cluster-polls.js';
 
 const refusal: Refusal = {
@@ -15,13 +17,15 @@ const refusal: Refusal = {
   isCertain: true,
 };
 
-function judged(...changes: readonly Partial<Refusal>[]) {
-  return judgeFollowing({ refusals: changes.map((change) => ({ ...refusal, ...change })), unverified: [] });
+function following(changes: readonly Partial<Refusal>[]) {
+  return { refusals: changes.map((change) => ({ ...refusal, ...change })), unverified: [] };
 }
+
+const judged = (...changes: readonly Partial<Refusal>[]) => followingFindings(following(changes));
 
 test('without refusals the check passes, and names the hosts whose password file was not tested', () => {
   const output = (...unverified: readonly string[]) =>
-    judgeFollowing({ refusals: [], unverified }).map(({ level, text }) => `${level}: ${text}`);
+    followingFindings({ refusals: [], unverified }).map(({ level, text }) => `${level}: ${text}`);
   assert.deepEqual(output(), ['ok: every node could follow every other']);
   assert.match(output('n2', 'n3')[0] ?? '', /^ok: .*as far as this host can tell; .*host of n2 and n3/);
 });
@@ -63,7 +67,7 @@ test('a refusal that was seen only from this host is a warning', () => {
 
 test('explain names a node that refuses the others, and is silent if none does', () => {
   const output = (...changes: readonly Partial<Refusal>[]) =>
-    linesOf(withRefusals(forecastOf(clusterOf()), judged(...changes)))
+    linesOf(explanationOf(diagnose({ cluster: clusterOf(), following: following(changes) })))
       .join('\n')
       .replace(/\s+/g, ' ');
   assert.match(output({}), /Warning: n2 refuses n3, .*it would not be promoted.*pgkeeper check/);

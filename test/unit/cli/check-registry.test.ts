@@ -1,14 +1,15 @@
 /** What `check` reports when node_info and the cluster state differ. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RegisteredNode } from '../../../src/cli/cluster/server-poll.js';
-import { findingsOfCluster } from '../../../src/cli/commands/check/cluster.js';
 import { clusterOf } from '../../support/cluster-polls.js';
+import { checked } from '../../support/diagnosis.js';
 
 /** The texts and fixes of the registry findings when node_info has these rows. */
 function foundIn(change: (rows: readonly RegisteredNode[]) => readonly RegisteredNode[]) {
   const cluster = clusterOf();
-  return findingsOfCluster({ ...cluster, registered: change(cluster.registered) }, [], []).filter(
+  return checked({ cluster: { ...cluster, registered: change(cluster.registered) } }).filter(
     ({ topic }) => topic === 'registry',
   );
 }

@@ -1,7 +1,7 @@
 /** What `check` reports about the synchronous set. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { syncFindings } from '../../../src/cli/commands/check/sync.js';
+import { syncFindings } from '../../../src/cli/diagnosis/subjects/sync.js';
 import type { Registry } from '../../../src/core/model/types.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-polls.js';
@@ -50,9 +50,10 @@ test('the number of synchronous standbys must cover the largest minority, and th
   assert.equal(found({ ...five, voters: voters.slice(0, 4) }), '', 'four voters survive one loss only');
 });
 
-test('passwords and the network are blamed for held commits only when no cause is known', () => {
+test('held commits are explained by their cause, or by the error of a standby, and never by a guess', () => {
   const n1 = { observation: { names: holdNames, replication: [] } };
-  assert.match(found({}, { n1 }), /password, pg_hba\.conf, network/);
+  assert.match(found({}, { n1 }), /no worker reports an error/);
+  assert.match(found({}, { n1, n2: { poll: { streamingError: 'no route' } } }), /\(n2: no route\)/);
   for (const [n2, cause] of [
     [
       { poll: { obstacleFacts: { ...noObstacles, applyDelayMs: 60_000 } } },
@@ -62,6 +63,6 @@ test('passwords and the network are blamed for held commits only when no cause i
     [{ observation: { fenced: true } }, /n2 has to be rewound or copied/],
   ] as const) {
     assert.match(found({}, { n1, n2 }), cause);
-    assert.doesNotMatch(found({}, { n1, n2 }), /pg_hba/);
+    assert.doesNotMatch(found({}, { n1, n2 }), /restore replication/);
   }
 });

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Finding } from '../../../src/cli/cluster/finding.js';
-import { commitFindings } from '../../../src/cli/commands/check/commits.js';
-import { slotFindings } from '../../../src/cli/commands/check/slots.js';
-import { traceFindings } from '../../../src/cli/commands/check/traces.js';
+import type { Finding } from '../../../src/cli/diagnosis/finding.js';
+import { commitFindings } from '../../../src/cli/diagnosis/prerequisites/commits.js';
+import { slotFindings } from '../../../src/cli/diagnosis/prerequisites/slots.js';
+import { traceFindings } from '../../../src/cli/diagnosis/prerequisites/traces.js';
 import { clusterOf, factsOfServer, goodSettings, voterOf } from '../../support/cluster-polls.js';
 
 const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };

@@ -1,15 +1,17 @@
 /** What `check` concludes from the facts of a server and of a cluster. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { about, type Finding } from '../../../src/cli/cluster/finding.js';
-import { findingsOfCluster } from '../../../src/cli/commands/check/cluster.js';
-import type { Reach, ServerContext, ServerFacts } from '../../../src/cli/commands/check/facts.js';
-import { forecastFindings } from '../../../src/cli/commands/check/forecast.js';
+import type { Reach, ServerContext, ServerFacts } from '../../../src/cli/cluster/server-facts.js';
 import { type Report, reportLines, settingRows } from '../../../src/cli/commands/check/report.js';
-import { findingsOfServer } from '../../../src/cli/commands/check/server.js';
+import { about, type Finding } from '../../../src/cli/diagnosis/finding.js';
+import { forecastOf } from '../../../src/cli/diagnosis/forecast/forecast.js';
+import { findingsOfServer } from '../../../src/cli/diagnosis/prerequisites/server.js';
+import { verdictFindings } from '../../../src/cli/diagnosis/subjects/failover.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../../support/cluster-polls.js';
+import { checked } from '../../support/diagnosis.js';
 
 const context: ServerContext = {
   programVersion: '0.1.0',
@@ -104,7 +106,10 @@ test('a standby that streams under another name than its own is a problem', () =
 
 test('a standby without WAL, and one with its replay paused, are problems', () => {
   assert.equal(only(judged({ receiver: null })).topic, 'streaming');
-  assert.match(only(judged({ replayPaused: true })).mend ?? '', /pg_wal_replay_resume/);
+  const unregistered = judged({ replayPaused: true }, 'n2', { registered: false });
+  assert.match(only(unregistered).mend ?? '', /pg_wal_replay_resume/);
+  const registered = only(across(clusterOf({ n2: { observation: { replayPaused: true } } })));
+  assert.deepEqual([registered.level, registered.topic], ['problem', 'replay']);
 });
 
 test('missing rights are listed, with the command that grants them all', () => {
@@ -151,10 +156,12 @@ test('a server too old is a problem, one too new a warning', () => {
 
 test('if a limit is lower than on the master, the fix for paused replay is a restart', () => {
   const master = factsOfServer('n1', withSetting('max_connections', '200'));
-  const { text, mend } = only(judged({ replayPaused: true }, 'n2', { master }));
+  const { text, mend } = only(judged({ replayPaused: true }, 'n2', { master, registered: false }));
   assert.match(text, /max_connections is lower than on the master n1/);
   assert.equal(mend, 'on n2: ALTER SYSTEM SET max_connections = 200; then restart this standby');
-  const sameLimits = only(judged({ replayPaused: true }, 'n2', { master: factsOfServer('n1') }));
+  const sameLimits = only(
+    judged({ replayPaused: true }, 'n2', { master: factsOfServer('n1'), registered: false }),
+  );
   assert.equal(sameLimits.mend, 'SELECT pg_wal_replay_resume();');
 });
 
@@ -226,7 +233,7 @@ function across(
   facts: readonly ServerFacts[] = allFacts,
   reach: readonly Reach[] = allReach,
 ): readonly Finding[] {
-  return bad(findingsOfCluster(cluster, facts, reach)).filter(
+  return bad(checked({ cluster, servers: facts, reach })).filter(
     (finding) => !(finding.topic === 'node_name' && finding.level === 'warning'),
   );
 }
@@ -269,7 +276,7 @@ test('a server that refuses the password is not reported as down', () => {
   const refused = { kind: 'auth' as const, message: 'password authentication failed for user "pgkeeper"' };
   const cluster = clusterOf({ n3: { failure: refused } });
   const found = across(cluster, allFacts.slice(0, 2), []).filter((one) => one.topic === 'reachability');
-  assert.match(only(found).mend ?? '', /password in its conninfo in pgkeeper\.node_info/);
+  assert.match(only(found).mend ?? '', /rejects the login: correct its conninfo in pgkeeper\.node_info/);
   assert.doesNotMatch(only(found).mend ?? '', /if it is down/);
 });
 
@@ -322,14 +329,15 @@ test('two nodes without a witness: a warning, and with quorum = strict a problem
 
 test('priority 0 on every standby is a problem, with the command that fixes it', () => {
   const never = { observation: { priority: 0 } };
-  const [failover] = forecastFindings(clusterOf({ n2: never, n3: never }), []);
+  const [failover] = verdictFindings(forecastOf(clusterOf({ n2: never, n3: never })), []);
   assert.equal(failover?.level, 'problem');
   assert.match(failover?.text ?? '', /no node may be promoted: .*priority/);
   assert.match(failover?.mend ?? '', /pgkeeper priority n2 100/);
 });
 
 test('no successor is announced if it, or the cluster, has a problem', () => {
-  const verdicts = (...found: Finding[]) => forecastFindings(clusterOf(), found).map(({ text }) => text);
+  const verdicts = (...found: Finding[]) =>
+    verdictFindings(forecastOf(clusterOf()), found).map(({ text }) => text);
   const ready = ['n2 would be promoted if n1 failed now'];
   assert.deepEqual(verdicts(), ready);
   assert.deepEqual(

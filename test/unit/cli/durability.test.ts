@@ -1,10 +1,12 @@
 /** What the commands say about sync_mode and max_failover_lag. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forecastOf } from '../../../src/cli/cluster/forecast.js';
-import { durabilityFindings } from '../../../src/cli/commands/check/durability.js';
-import { outlookOf } from '../../../src/cli/commands/failover.js';
-import { statusOf } from '../../../src/cli/commands/status.js';
+import { failoverJson } from '../../../src/cli/commands/failover.js';
+import { forecastOf } from '../../../src/cli/diagnosis/forecast/forecast.js';
+import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
+import { statusOf } from '../../../src/cli/diagnosis/status.js';
+import { durabilityFindings } from '../../../src/cli/diagnosis/subjects/durability.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { type Durability, durabilityIn, noticeOf } from '../../../src/postgres/reports/durability-notice.js';
@@ -94,6 +96,8 @@ test('if it blocks every node, a failover needs no --accept-data-loss', () => {
   const cluster = clusterOf({ n1: gone, n2: blocked, n3: blocked }, syncOff);
   assert.equal(forecastOf(cluster).would_promote, null);
   const outlook = outlookOf(cluster, cluster.nodes[1] ?? assert.fail());
-  assert.deepEqual(outlook.blocked_by, ['n2 is 4.0 kB behind n1, more than max_failover_lag (1.0 kB)']);
+  assert.deepEqual(failoverJson(outlook).blocked_by, [
+    'n2 is 4.0 kB behind n1, more than max_failover_lag (1.0 kB)',
+  ]);
   assert.equal(outlook.needs_acceptance, false);
 });

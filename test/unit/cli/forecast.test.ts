@@ -1,14 +1,18 @@
 /** What `explain` predicts for a given poll of the cluster. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Forecast, forecastOf, outageLines } from '../../../src/cli/cluster/forecast.js';
+import type { Explanation } from '../../../src/cli/commands/explain.js';
 import { linesOf } from '../../../src/cli/commands/explain.js';
-import { outlookOf } from '../../../src/cli/commands/failover.js';
+import { failoverJson } from '../../../src/cli/commands/failover.js';
+import { outageLines } from '../../../src/cli/diagnosis/forecast/outage.js';
+import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-polls.js';
+import { explained } from '../../support/diagnosis.js';
 
 test('with equal data the node named first in synchronous_standby_names would be promoted', () => {
-  const forecast = forecastOf(clusterOf());
+  const forecast = explained(clusterOf());
   assert.equal(forecast.would_promote, 'n2');
   assert.match(forecast.why, /both have the same data, and n2 is named first/);
   assert.deepEqual(
@@ -24,34 +28,34 @@ test('with equal data the node named first in synchronous_standby_names would be
 });
 
 test('the node with more WAL ranks first, and the difference is shown', () => {
-  const forecast = forecastOf(clusterOf({ n3: { observation: { received: parseLsn('0/5000400') } } }));
+  const forecast = explained(clusterOf({ n3: { observation: { received: parseLsn('0/5000400') } } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /n3 has received 1\.0 kB more than n2/);
 });
 
 test('with equal data priority decides, and priority 0 is never promoted', () => {
-  const higher = forecastOf(clusterOf({ n3: { observation: { priority: 200 } } }));
+  const higher = explained(clusterOf({ n3: { observation: { priority: 200 } } }));
   assert.equal(higher.would_promote, 'n3');
-  const never = forecastOf(clusterOf({ n2: { observation: { priority: 0 } } }));
+  const never = explained(clusterOf({ n2: { observation: { priority: 0 } } }));
   assert.equal(never.would_promote, 'n3');
   assert.match(never.places.find((one) => one.name === 'n2')?.reason ?? '', /priority 0/);
 });
 
 test('a member of the synchronous set ranks before other nodes', () => {
   const of = { syncMembers: ['n3'], syncNeeded: 1, syncWished: 1 };
-  const forecast = forecastOf(clusterOf({}, of));
+  const forecast = explained(clusterOf({}, of));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /n3 is a member of the synchronous set, n2 is not/);
 });
 
 test('a node without a worker is not promoted, and the reason is shown', () => {
-  const forecast = forecastOf(clusterOf({ n2: { state: null } }));
+  const forecast = explained(clusterOf({ n2: { state: null } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.places.find((one) => one.name === 'n2')?.reason ?? '', /no running worker/);
 });
 
 test('one standby lost: no majority and missing commits both block', () => {
-  const forecast = forecastOf(clusterOf({ n2: { failure: gone } }));
+  const forecast = explained(clusterOf({ n2: { failure: gone } }));
   assert.equal(forecast.would_promote, null);
   assert.match(forecast.blocked_by.join('\n'), /no majority: 1 of 3/);
   assert.match(forecast.blocked_by.join('\n'), /it would wait for n2, or for n1, the last master$/);
@@ -65,24 +69,24 @@ test('one standby lost: no majority and missing commits both block', () => {
 test('the operator gets a fix only if no election can succeed', () => {
   const lost = { failure: gone } as const;
   assert.match(
-    textOf(forecastOf(clusterOf({ n1: lost, n2: lost }))),
+    textOf(explained(clusterOf({ n1: lost, n2: lost }))),
     /Fix: .* pgkeeper failover n3 --dry-run/,
   );
-  assert.equal(forecastOf(clusterOf({ n1: lost })).way_out, null);
+  assert.equal(explained(clusterOf({ n1: lost })).way_out, null);
 });
 
 test('an election waits for a lost synchronous standby, or for the last master', () => {
   const lost = { failure: gone } as const;
-  const both = forecastOf(clusterOf({ n1: lost, n2: lost }));
+  const both = explained(clusterOf({ n1: lost, n2: lost }));
   assert.deepEqual(both.commits.awaited, ['n2', 'n1']);
   assert.match(both.blocked_by.join('\n'), /could be missing: waits for n2, or for n1, the last master$/);
-  const back = forecastOf(clusterOf({ n1: { observation: { inRecovery: true } }, n2: lost }));
+  const back = explained(clusterOf({ n1: { observation: { inRecovery: true } }, n2: lost }));
   assert.equal(back.commits.satisfied, true);
   assert.equal(back.would_promote, 'n1');
 });
 
 test('in degraded mode the election waits for the old master', () => {
-  const forecast = forecastOf(clusterOf({ n1: { failure: gone } }, { syncNeeded: 0 }));
+  const forecast = explained(clusterOf({ n1: { failure: gone } }, { syncNeeded: 0 }));
   assert.equal(forecast.would_promote, null);
   assert.match(forecast.blocked_by.join(), /degraded.*n1/);
   assert.equal(forecast.master_alive, false);
@@ -91,7 +95,7 @@ test('in degraded mode the election waits for the old master', () => {
 
 test('the line about acknowledged commits depends on the replication mode', () => {
   const textFor = (of: Parameters<typeof clusterOf>[1]) =>
-    linesOf(forecastOf(clusterOf({}, of)))
+    linesOf(explained(clusterOf({}, of)))
       .join('\n')
       .replace(/\s+/g, ' ');
   assert.match(
@@ -108,18 +112,18 @@ test('the line about acknowledged commits depends on the replication mode', () =
 });
 
 test('the former master ranks first when it returns as a standby with its data', () => {
-  const forecast = forecastOf(clusterOf({ n1: { observation: { inRecovery: true } } }));
+  const forecast = explained(clusterOf({ n1: { observation: { inRecovery: true } } }));
   assert.equal(forecast.would_promote, 'n1');
 });
 
 test('a fenced node that was not the master is not a candidate', () => {
-  const forecast = forecastOf(clusterOf({ n2: { observation: { fenced: true } } }));
+  const forecast = explained(clusterOf({ n2: { observation: { fenced: true } } }));
   assert.match(forecast.places.find((one) => one.name === 'n2')?.reason ?? '', /fenced/);
 });
 
 test('the outage estimate uses the settings of the best candidate', () => {
   const keeperSettings = { keepalive_time: '1s', fencing_command: 'fence', command_timeout: '20s' };
-  const outage = forecastOf(clusterOf({ n2: { poll: { keeperSettings } } })).outage ?? assert.fail();
+  const outage = explained(clusterOf({ n2: { poll: { keeperSettings } } })).outage ?? assert.fail();
   assert.equal(outage.failover_time_ms, 3000);
   assert.equal(outage.fencing_command_ms, 20_000);
   assert.ok(outage.crash_ms < outage.silence_ms);
@@ -129,37 +133,37 @@ test('the outage estimate uses the settings of the best candidate', () => {
 
 test('a blocked candidate is named only while there is no master', () => {
   const lost = { failure: gone } as const;
-  const blocked = forecastOf(clusterOf({ n1: lost, n2: { state: 'standby:blocked' } }));
+  const blocked = explained(clusterOf({ n1: lost, n2: { state: 'standby:blocked' } }));
   assert.deepEqual(blocked.blocked_by, []);
   assert.match(
     blocked.warnings.join(),
     /n2 is in the state standby:blocked.*election-blocked.*fencing_command/,
   );
-  assert.deepEqual(forecastOf(clusterOf({ n1: lost })).warnings, []);
-  assert.deepEqual(forecastOf(clusterOf({ n2: { state: 'standby:blocked' } })).warnings, []);
+  assert.deepEqual(explained(clusterOf({ n1: lost })).warnings, []);
+  assert.deepEqual(explained(clusterOf({ n2: { state: 'standby:blocked' } })).warnings, []);
 });
 
 test('with two voters a crash is detected only by the timeout', () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
-  const forecast = forecastOf(clusterOf({}, { voters: pair, nodes: pair, syncMembers: ['n2'] }));
+  const forecast = explained(clusterOf({}, { voters: pair, nodes: pair, syncMembers: ['n2'] }));
   assert.equal(forecast.outage?.fast_failover, false);
   const outage = forecast.outage ?? assert.fail();
   assert.match(outageLines(outage).join(' '), /only by the timeout, because there are only two voters;/);
   const slow = { poll: { keeperSettings: { fast_failover: 'off' } } };
   assert.match(
-    outageLines(forecastOf(clusterOf({ n2: slow })).outage ?? assert.fail()).join(' '),
+    outageLines(explained(clusterOf({ n2: slow })).outage ?? assert.fail()).join(' '),
     /only by the timeout, because fast_failover is off;/,
   );
   assert.deepEqual(forecast.blocked_by, []);
-  assert.match(forecast.warnings.join(), /a split can give two masters/);
-  assert.deepEqual(forecastOf(clusterOf()).warnings, []);
+  assert.match(forecast.warnings.join(), /a split network can give two masters/);
+  assert.deepEqual(explained(clusterOf()).warnings, []);
 });
 
 const never = { observation: { priority: 0 } } as const;
-const textOf = (forecast: Forecast) => linesOf(forecast).join('\n').replace(/\s+/g, ' ');
+const textOf = (forecast: Explanation) => linesOf(forecast).join('\n').replace(/\s+/g, ' ');
 
 test('priority 0 on every standby is reported in advance, with the fix', () => {
-  const forecast = forecastOf(clusterOf({ n2: never, n3: never }));
+  const forecast = explained(clusterOf({ n2: never, n3: never }));
   assert.equal(forecast.would_promote, null);
   assert.match(
     textOf(forecast),
@@ -171,11 +175,11 @@ test('priority 0 on every standby is reported in advance, with the fix', () => {
     ...voterOf(name, i + 1),
     priority: i === 0 ? 100 : 0,
   }));
-  assert.match(textOf(forecastOf(clusterOf({ n2: { failure: gone } }, { nodes }))), /priority n3 100/);
+  assert.match(textOf(explained(clusterOf({ n2: { failure: gone } }, { nodes }))), /priority n3 100/);
 });
 
 test('with priority 0 everywhere and a dead master, the fix is to start it or to name a node', () => {
-  const forecast = forecastOf(clusterOf({ n1: { failure: gone }, n2: never, n3: never }));
+  const forecast = explained(clusterOf({ n1: { failure: gone }, n2: never, n3: never }));
   assert.match(textOf(forecast), / Blocked: no node may be promoted: .*priority/);
   assert.match(textOf(forecast), /Fix: start n1 again; if it is lost, pgkeeper failover n2 /);
 });
@@ -196,7 +200,11 @@ test('a failover in a pause needs --accept-data-loss only if the old master may 
   const outlook = (n1: NodeChanges, of: Parameters<typeof clusterOf>[1] = {}) => {
     const cluster = clusterOf({ n1 }, { nodes: pausedNodes, ...of });
     const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
-    const { blocked_by: blocked, unfenced, needs_acceptance: needed } = outlookOf(cluster, node);
+    const {
+      blocked_by: blocked,
+      unfenced,
+      needs_acceptance: needed,
+    } = failoverJson(outlookOf(cluster, node));
     assert.match(blocked.join(), /^the cluster is paused/);
     return [unfenced, needed];
   };
@@ -218,7 +226,7 @@ test('priorities are not blamed if a node is above 0, the former master is back,
     { n1: { observation: { inRecovery: true } }, n2: never, n3: never },
     { n2: { failure: gone }, n3: { failure: gone } },
   ]) {
-    const forecast = forecastOf(clusterOf(changes));
+    const forecast = explained(clusterOf(changes));
     assert.equal(forecast.way_out, null);
     assert.doesNotMatch(forecast.blocked_by.join(), /priority/);
   }
@@ -228,21 +236,21 @@ test('the votes needed follow the quorum setting of the best candidate', () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   const of = { voters: pair, nodes: pair, syncMembers: ['n2'] };
   const strict = { poll: { keeperSettings: { quorum: 'strict' } } };
-  const auto = forecastOf(clusterOf({ n1: strict }, of));
+  const auto = explained(clusterOf({ n1: strict }, of));
   assert.equal(auto.would_promote, 'n2', 'n2 has quorum = auto');
   assert.equal(auto.votes.needed, 1);
   assert.match(auto.warnings.join(), /strict on n1 and auto on n2/);
-  const blocked = forecastOf(clusterOf({ n2: strict }, of));
+  const blocked = explained(clusterOf({ n2: strict }, of));
   assert.deepEqual([blocked.would_promote, blocked.votes.needed], [null, 2]);
-  const silent = forecastOf(clusterOf({ n1: { ...strict, failure: gone } }, of));
+  const silent = explained(clusterOf({ n1: { ...strict, failure: gone } }, of));
   assert.equal(silent.would_promote, 'n2');
 });
 
 test('a witness whose cluster state was deleted does not count for the majority', () => {
   const voters = [voterOf('n1', 1), voterOf('n2', 2), voterOf('w1', 3, 'witness')];
   const of = { voters, nodes: voters, syncMembers: ['n2'] };
-  assert.equal(forecastOf(clusterOf({}, of)).would_promote, 'n2');
-  const emptied = forecastOf(clusterOf({ w1: { observation: { registry: null } } }, of));
+  assert.equal(explained(clusterOf({}, of)).would_promote, 'n2');
+  const emptied = explained(clusterOf({ w1: { observation: { registry: null } } }, of));
   assert.deepEqual([emptied.would_promote, emptied.votes.reachable], [null, 1]);
 });
 
@@ -252,16 +260,16 @@ test('a delayed standby blocks a failover only where the majority or the synchro
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'].map((name, i) => voterOf(name, i + 1));
   const five = { voters, nodes: voters, syncMembers: ['n2', 'n3', 'n4', 'n5'] };
   const n2 = delayedBy(3_600_000);
-  assert.equal(forecastOf(clusterOf({ n2 }, { syncMembers: ['n3'] })).would_promote, null, 'the majority');
-  assert.equal(forecastOf(clusterOf({ n2 }, five)).would_promote, null, 'ANY 1 needs every member');
-  const spare = forecastOf(clusterOf({ n2 }, { ...five, syncNeeded: 2, syncWished: 2 }));
+  assert.equal(explained(clusterOf({ n2 }, { syncMembers: ['n3'] })).would_promote, null, 'the majority');
+  assert.equal(explained(clusterOf({ n2 }, five)).would_promote, null, 'ANY 1 needs every member');
+  const spare = explained(clusterOf({ n2 }, { ...five, syncNeeded: 2, syncWished: 2 }));
   assert.deepEqual([spare.would_promote, spare.way_out], ['n3', null]);
   assert.match(spare.warnings.join(), /n2 has recovery_min_apply_delay = 1h/);
 });
 
 test('a short delay, or one with nothing left to replay after the crash, is a warning', () => {
   for (const changes of [{ n3: delayedBy(2000) }, { n1: { failure: gone }, n3: delayedBy(3_600_000) }]) {
-    const forecast = forecastOf(clusterOf(changes));
+    const forecast = explained(clusterOf(changes));
     assert.equal(forecast.would_promote, 'n2');
     assert.match(forecast.warnings.join(), /n3 has recovery_min_apply_delay/);
   }
@@ -278,8 +286,8 @@ const promotedByHand = {
 test('a node that was promoted by hand is not recommended, and failover to it warns and needs acceptance', () => {
   const cluster = clusterOf({ n1: { failure: gone }, n3: { observation: promotedByHand } });
   const lacks = /n3 may lack acknowledged commits: .* at 0\/4000000, and the WAL after that is on n2/;
-  assert.equal(forecastOf(cluster).would_promote, 'n2');
-  assert.match(textOf(forecastOf(cluster)), lacks);
+  assert.equal(explained(cluster).would_promote, 'n2');
+  assert.match(textOf(explained(cluster)), lacks);
   const [, whole, forked] = cluster.nodes.map((node) => outlookOf(cluster, node));
   assert.deepEqual([whole?.lacks_commits, whole?.needs_acceptance], [null, false]);
   assert.match(forked?.lacks_commits ?? '', lacks);
@@ -289,22 +297,22 @@ test('a node that was promoted by hand is not recommended, and failover to it wa
 test('a restored node is not counted, and advice that names a doubtful node includes a warning', () => {
   const n1 = { failure: gone };
   const restored = { observation: { diverged: true } };
-  assert.equal(forecastOf(clusterOf({ n1, n3: restored })).would_promote, null);
+  assert.equal(explained(clusterOf({ n1, n3: restored })).would_promote, null);
   const { forkedAt: _, ...unknownFork } = promotedByHand;
-  const alone = forecastOf(clusterOf({ n1, n2: n1, n3: { observation: unknownFork } }));
+  const alone = explained(clusterOf({ n1, n2: n1, n3: { observation: unknownFork } }));
   assert.match(alone.way_out ?? '', /pgkeeper failover n3 .*n3 may lack acknowledged commits/);
   const n2 = { observation: { ...promotedByHand, priority: 0 } };
-  assert.match(forecastOf(clusterOf({ n1, n2, n3: never })).way_out ?? '', /pgkeeper failover n3 /);
+  assert.match(explained(clusterOf({ n1, n2, n3: never })).way_out ?? '', /pgkeeper failover n3 /);
 });
 
 test('a standby whose replay is held up goes after the others, and that is the reason given', () => {
-  const forecast = forecastOf(clusterOf({ n2: { observation: { replayHeldUp: true } } }));
+  const forecast = explained(clusterOf({ n2: { observation: { replayHeldUp: true } } }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /replay is held up on n2/);
 });
 
 test('a needed standby with an apply delay is reported as the only cause', () => {
-  const forecast = forecastOf(clusterOf({ n3: delayedBy(3_600_000) }));
+  const forecast = explained(clusterOf({ n3: delayedBy(3_600_000) }));
   assert.equal(forecast.would_promote, null);
   assert.equal(forecast.blocked_by.length, 1);
   assert.match(textOf(forecast), /depends on n3\. Would be blocked: n3 has recovery_min_apply_delay = 1h/);
@@ -312,7 +320,7 @@ test('a needed standby with an apply delay is reported as the only cause', () =>
 });
 
 test('a blocker that would remain without the apply delay is still reported', () => {
-  const { blocked_by: blocked } = forecastOf(clusterOf({ n2: { failure: gone }, n3: delayedBy(3_600_000) }));
+  const { blocked_by: blocked } = explained(clusterOf({ n2: { failure: gone }, n3: delayedBy(3_600_000) }));
   assert.match(blocked.join('\n'), /^n3 has recovery_min_apply_delay.*\nno majority: 1 of 3/);
 });
 
@@ -321,9 +329,9 @@ test('replay that a higher limit on the master has paused needs a restart, not a
     obstacleFacts: { ...noObstacles, limits: { max_connections: value, max_wal_senders: 10 } },
   });
   const n3 = { observation: { replayPaused: true }, poll: withLimit(100) };
-  const text = textOf(forecastOf(clusterOf({ n1: { poll: withLimit(150) }, n3 })));
+  const text = textOf(explained(clusterOf({ n1: { poll: withLimit(150) }, n3 })));
   assert.match(text, /replay on n3 is paused because max_connections is 100 there and 150 on the master/);
   assert.match(text, /raise the setting and restart the standby.* ALTER SYSTEM SET max_connections = 150;/);
   assert.doesNotMatch(text, /pg_wal_replay_resume|max_wal_senders/);
-  assert.match(textOf(forecastOf(clusterOf({ n1: { poll: withLimit(100) }, n3 }))), /pg_wal_replay_resume/);
+  assert.match(textOf(explained(clusterOf({ n1: { poll: withLimit(100) }, n3 }))), /pg_wal_replay_resume/);
 });

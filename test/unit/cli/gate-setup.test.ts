@@ -1,11 +1,13 @@
 /** The commit gate in shared_preload_libraries, in the settings, and in `status` and `check`. */
+
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { gateFindings } from '../../../src/cli/cluster/gate-findings.js';
 import { planGate, removeGateFromFiles } from '../../../src/cli/commands/setup/gate-setting.js';
-import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
+import { statusLines } from '../../../src/cli/commands/status/status.js';
+import { statusOf } from '../../../src/cli/diagnosis/status.js';
+import { gateFindings } from '../../../src/cli/diagnosis/subjects/gate.js';
 import type { GateState } from '../../../src/core/model/types.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
 import { dropMissingGate, settingsInFiles } from '../../../src/process/gate-library.js';

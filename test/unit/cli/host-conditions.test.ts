@@ -1,20 +1,22 @@
 /** What the commands and a stopping master conclude from the workers' reports about their hosts. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forecastOf } from '../../../src/cli/cluster/forecast.js';
-import { hostFindings } from '../../../src/cli/cluster/host-findings.js';
+import type { ClusterPoll } from '../../../src/cli/cluster/cluster-poll.js';
 import { restartOrder } from '../../../src/cli/commands/restart/order.js';
-import { restartProblem } from '../../../src/cli/commands/restart/readiness.js';
-import { statusOf } from '../../../src/cli/commands/status.js';
-import { handoverTarget } from '../../../src/cli/daemon/handover-target.js';
 import { watchdogTimeMs } from '../../../src/cli/daemon/watchdog-time.js';
+import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
+import { restartProblem } from '../../../src/cli/diagnosis/moves/readiness.js';
+import { statusOf } from '../../../src/cli/diagnosis/status.js';
+import { hostFindings } from '../../../src/cli/diagnosis/subjects/hosts.js';
 import { type HostCondition, hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
 import { clusterOf, registry } from '../../support/cluster-polls.js';
+import { explained } from '../../support/diagnosis.js';
 
 const shows = (condition: HostCondition, node: string) => ({
   poll: { hostNotices: [hostNoticeOf(condition, node)] },
 });
-const noLoss = () => [];
+const factsOf = (cluster: ClusterPoll) => ({ cluster, logical: null, rules: new Map() });
 
 test('status, check and explain name a replaced program, as a warning', () => {
   const cluster = clusterOf({ n2: shows('replaced', 'n2') });
@@ -23,7 +25,7 @@ test('status, check and explain name a replaced program, as a warning', () => {
     status.nodes.map((node) => node.host_conditions),
     [[], ['replaced'], []],
   );
-  for (const warnings of [status.warnings, forecastOf(cluster).warnings])
+  for (const warnings of [status.warnings, explained(cluster).warnings])
     assert.match(
       warnings.join('\n'),
       /n2 runs a PostgreSQL program that was replaced on disk.*restart --pending/,
@@ -58,34 +60,25 @@ test('a master without PL/pgSQL restarts in place, after its standbys', () => {
   );
 });
 
-test('the handover goes to the best node that loses nothing and runs its installed program', () => {
-  assert.deepEqual(handoverTarget(clusterOf(), 'n1', noLoss), { target: 'n2' });
-  assert.deepEqual(handoverTarget(clusterOf({ n2: shows('replaced', 'n2') }), 'n1', noLoss), {
+test('the handover goes to the best node that runs its installed program', () => {
+  assert.deepEqual(handoverTarget(factsOf(clusterOf()), 'n1'), { target: 'n2' });
+  assert.deepEqual(handoverTarget(factsOf(clusterOf({ n2: shows('replaced', 'n2') })), 'n1'), {
     target: 'n3',
   });
-  assert.deepEqual(
-    handoverTarget(clusterOf(), 'n1', (name) => (name === 'n2' ? ['a slot'] : [])),
-    { target: 'n3' },
-  );
-  assert.deepEqual(
-    handoverTarget(clusterOf(), 'n1', () => ['a slot']),
-    { target: null, why: 'a slot' },
-  );
 });
 
 test('there is no handover in a pause, or if the majority would stop too', () => {
   assert.deepEqual(
     handoverTarget(
-      clusterOf({}, { nodes: registry.nodes.map((node) => ({ ...node, pause: 'on' })) }),
+      factsOf(clusterOf({}, { nodes: registry.nodes.map((node) => ({ ...node, pause: 'on' })) })),
       'n1',
-      noLoss,
     ),
     {
       target: null,
       why: 'the cluster is paused',
     },
   );
-  assert.deepEqual(handoverTarget(clusterOf({ n3: shows('stopping', 'n3') }), 'n1', noLoss), {
+  assert.deepEqual(handoverTarget(factsOf(clusterOf({ n3: shows('stopping', 'n3') })), 'n1'), {
     target: null,
     why: 'only 1 of the 2 needed voters would keep running',
   });

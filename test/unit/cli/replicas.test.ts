@@ -1,15 +1,17 @@
 /** What the commands say about replicas, and the options of `join --replica`. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../src/cli/cluster/cluster-poll.js';
-import { replicaTroubles } from '../../../src/cli/cluster/replica-status.js';
-import { replicaLimitFindings } from '../../../src/cli/commands/check/limits.js';
 import { replicaSettingFindings } from '../../../src/cli/commands/check/replicas.js';
-import { findingsOfServer } from '../../../src/cli/commands/check/server.js';
 import { delayOf } from '../../../src/cli/commands/setup/join-replica.js';
-import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
+import { statusLines } from '../../../src/cli/commands/status/status.js';
 import { overviewOf } from '../../../src/cli/daemon/dashboard/overview.js';
 import { patroniCluster } from '../../../src/cli/daemon/patroni-cluster.js';
+import { replicaLimitFindings } from '../../../src/cli/diagnosis/prerequisites/limits.js';
+import { findingsOfServer } from '../../../src/cli/diagnosis/prerequisites/server.js';
+import { statusOf } from '../../../src/cli/diagnosis/status.js';
+import { replicaTroubles } from '../../../src/cli/diagnosis/subjects/replicas.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Observation } from '../../../src/core/model/types.js';
 import { rowsForReplica } from '../../../src/settings/cluster/replica-values.js';

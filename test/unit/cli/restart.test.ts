@@ -1,14 +1,15 @@
 /** The order of `pgkeeper restart`, and the conditions under which a node may go down. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type NodeFacts, restartOrder } from '../../../src/cli/commands/restart/order.js';
+import { stepProblem } from '../../../src/cli/commands/restart/step-problem.js';
+import { restartRefusal } from '../../../src/cli/daemon/restart-service.js';
 import {
   commitsWaitFor,
   majorityProblem,
   recoveryProblem,
-  stepProblem,
-} from '../../../src/cli/commands/restart/readiness.js';
-import { restartRefusal } from '../../../src/cli/daemon/restart-service.js';
+} from '../../../src/cli/diagnosis/moves/readiness.js';
 import { clusterOf, gone, voterOf } from '../../support/cluster-polls.js';
 
 const usual = { max_connections: 100, max_wal_senders: 10 };

@@ -1,11 +1,11 @@
 /** The pure parts of `pgkeeper set`, and the comparison of settings in `pgkeeper check`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { driftFindings } from '../../../src/cli/commands/check/drift.js';
 import { changesOf } from '../../../src/cli/commands/set/arguments.js';
 import { bareNumberWarnings } from '../../../src/cli/commands/set/bare-numbers.js';
 import { outcomesOf } from '../../../src/cli/commands/set/outcome.js';
 import { failoverMsOf, leaseName, timingSteps } from '../../../src/cli/commands/set/timing-plan.js';
+import { driftFindings } from '../../../src/cli/diagnosis/prerequisites/drift.js';
 import type { SetReport, Timing } from '../../../src/settings/cluster/report.js';
 
 test('arguments become changes, with or without the quotes of postgresql.conf', () => {

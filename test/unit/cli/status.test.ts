@@ -1,11 +1,13 @@
 /** What `status` reports for a given poll of the cluster. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ClusterPoll, isSameNode } from '../../../src/cli/cluster/cluster-poll.js';
-import { forecastOf } from '../../../src/cli/cluster/forecast.js';
-import { statusLines, statusOf } from '../../../src/cli/commands/status.js';
+import { statusLines } from '../../../src/cli/commands/status/status.js';
+import { statusOf } from '../../../src/cli/diagnosis/status.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { clusterOf, gone, noObstacles, voterOf } from '../../support/cluster-polls.js';
+import { explained } from '../../support/diagnosis.js';
 
 test('a healthy cluster has the documented JSON values', () => {
   const status = statusOf(clusterOf());
@@ -56,8 +58,8 @@ test('a server without a worker is distinguished from an unreachable one', () =>
 test('a standby that does not stream gets a warning, whatever the state of its worker', () => {
   const status = statusOf(clusterOf({ n1: { observation: { replication: [] } } }));
   assert.equal(status.nodes[1]?.state, 'standby:connected');
-  assert.match(status.warnings.join('\n'), /^n2 does not stream from n1: /m);
-  assert.match(status.warnings.join('\n'), /^n3 does not stream from n1: /m);
+  assert.match(status.warnings.join('\n'), /^n2 does not stream from n1\b/m);
+  assert.match(status.warnings.join('\n'), /^n3 does not stream from n1\b/m);
   const gone1 = statusOf(clusterOf({ n1: { failure: gone }, n3: { failure: gone } }));
   assert.doesNotMatch(gone1.warnings.join(), /does not stream/, 'only the master could report it');
 });
@@ -121,8 +123,8 @@ test('without a reachable master, each standby shows its last contact', () => {
       n3: { observation: { walReceiver }, poll: { replayedAgeMs: null } },
     }),
   );
-  assert.match(status.warnings.join('\n'), /^n2's last contact with master n1: 12 s ago$/m);
-  assert.match(status.warnings.join('\n'), /^n3 has had no contact with master n1 since it started$/m);
+  assert.match(status.warnings.join('\n'), /^n2's last contact with master n1: 12 s ago;/m);
+  assert.match(status.warnings.join('\n'), /^n3 has had no contact with master n1 since it started;/m);
   assert.ok(Math.abs(Date.now() - 12_000 - Date.parse(status.nodes[1]?.heard_of_master ?? '')) < 2000);
   const healthy = statusOf(clusterOf());
   assert.doesNotMatch(healthy.warnings.join(), /contact/);
@@ -145,7 +147,7 @@ test('two nodes without a witness are warned about; a witness ends the warning a
   const ofStrict = { poll: { keeperSettings: { quorum: 'strict' } } };
   assert.match(
     statusOf(clusterOf({ n1: ofStrict, n2: ofStrict }, { voters: pair, nodes: pair })).warnings.join(),
-    /quorum = strict: with one lost nobody takes writes/,
+    /quorum = strict: with one lost there is no majority, so nobody takes writes/,
   );
   const identity = { token: 't', systemIdentifier: '8', timeline: 1, address: '10.0.0.9:5432' };
   const witness = { ...voterOf('w', 3, 'witness'), identity };
@@ -168,7 +170,7 @@ test('status and explain warn if the connected server is not a node', () => {
   const text =
     /^the connected server, n4, is not a node of this cluster \(removed at 2026-01-02T03:04:05Z\)\. .*Its worker still runs/;
   assert.match(statusOf({ ...clusterOf(), stranger: removed }).warnings[0] ?? '', text);
-  assert.match(forecastOf({ ...clusterOf(), stranger: removed }).warnings[0] ?? '', text);
+  assert.match(explained({ ...clusterOf(), stranger: removed }).warnings[0] ?? '', text);
   const never = { name: 'n4', removedAt: null, hasWorker: false, isWritable: false };
   assert.match(
     statusOf({ ...clusterOf(), stranger: never }).warnings.join(),

@@ -61,7 +61,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     ' ',
   ),
   postgres: 'client registry voting upkeep reports'.split(' '),
-  cli: 'terminal connection cluster requests standby host commands daemon .'.split(' '),
+  cli: 'terminal connection cluster diagnosis requests standby commands daemon .'.split(' '),
 };
 
 function folderOf(path: string): string {
@@ -87,6 +87,19 @@ test('the layers of a folder import downwards only', () => {
     for (const imported of imports.filter((one) => folderOf(one.path) === folderOf(path)))
       assert.ok(layerOf(imported.path) <= layerOf(path), `${path} imports ${imported.path}`);
   }
+});
+
+test('no command is a library for another, or for the worker', () => {
+  const commandOf = (path: string) => /^src\/cli\/commands\/([\w-]+)/.exec(path)?.[1];
+  const crossings = source
+    .filter(({ path }) => /^src\/cli\/(commands|daemon)\//.test(path))
+    .flatMap(({ path, imports }) =>
+      imports
+        .filter((one) => ![undefined, commandOf(path)].includes(commandOf(one.path)))
+        .map((one) => `${path} imports ${one.path}`),
+    );
+  // The demo runs `status` as a whole, as its reader would.
+  assert.deepEqual(crossings, ['src/cli/commands/demo.ts imports src/cli/commands/status/status.ts']);
 });
 
 test('only the demo uses the testbed', () => {

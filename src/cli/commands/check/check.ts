@@ -1,38 +1,37 @@
 /** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
 
 import { keywordOf } from '../../../core/formats/conninfo.js';
-import { classifyFailure } from '../../../postgres/client/failure.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
-import { diskFindings } from '../../cluster/disk-findings.js';
-import { about, type Finding } from '../../cluster/finding.js';
-import { leftSlotFindings, tryLogicalPoll } from '../../cluster/frozen-slots.js';
-import { gateFindings } from '../../cluster/gate-findings.js';
-import { hostFindings, isReplaced } from '../../cluster/host-findings.js';
-import { logicalFindings, pollLogical } from '../../cluster/logical-findings.js';
+import { pollFollowing } from '../../cluster/following-probe.js';
+import { tryLogicalPoll } from '../../cluster/logical-poll.js';
+import { pollMoveFacts } from '../../cluster/move-facts.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
+import type { ServerContext } from '../../cluster/server-facts.js';
+import { conninfoReaders, factsOf, type ServerFacts } from '../../cluster/server-facts.js';
 import { connect, type Session } from '../../connection/session.js';
-import { grantsHint, sqlFailure } from '../../connection/sql-failure.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import { diagnose, findingsFor } from '../../diagnosis/diagnose.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
+import { ownWorkerFindings } from '../../diagnosis/prerequisites/agreement.js';
+import { conninfoFindings } from '../../diagnosis/prerequisites/conninfos.js';
+import { roleFindings } from '../../diagnosis/prerequisites/role.js';
+import { findingsOfServer } from '../../diagnosis/prerequisites/server.js';
+import { verdictFindings } from '../../diagnosis/subjects/failover.js';
+import { leftSlotFindings } from '../../diagnosis/subjects/frozen-slots.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson } from '../../terminal/output.js';
 import { programVersion } from '../../terminal/version.js';
-import { ownWorkerFindings } from './agreement.js';
-import { findingsOfCluster } from './cluster.js';
-import { conninfoFindings } from './conninfos.js';
-import type { ServerContext } from './facts.js';
-import { conninfoReaders, factsOf, openFor, type Reach, reachFrom, type ServerFacts } from './facts.js';
 import { fileFindings } from './files.js';
-import { followingFindings } from './following.js';
-import { forecastFindings } from './forecast.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { postmasterHere } from './own-host.js';
+import type { Peers } from './peers.js';
+import { askPeers } from './peers.js';
 import { poolFindings } from './pools.js';
 import { replicaFindings } from './replicas.js';
 import { replicationHostFindings } from './replication-hosts.js';
 import { type Report, reportLines, settingRows } from './report.js';
-import { roleFindings } from './role.js';
-import { findingsOfServer } from './server.js';
 import { unitFindings } from './unit.js';
 
 export interface CheckOptions {
@@ -54,60 +53,101 @@ export async function runCheck(request: LoadRequest, options: CheckOptions): Pro
   }
 }
 
+/** The server that this command is connected to. */
+interface Local {
+  readonly session: Session;
+  readonly settings: LoadedSettings;
+  readonly facts: ServerFacts;
+  /** Null if the server runs on another host. */
+  readonly postmaster: number | null;
+}
+
 async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
-  const ownName = settings.values.get('node_name')?.text ?? 'this server';
-  const own = await factsOf(session.client, ownName).catch((error: unknown) => {
+  const name = settings.values.get('node_name')?.text ?? 'this server';
+  const facts = await factsOf(session.client, name).catch((error: unknown) => {
     throw sqlFailure(error);
   });
-  const hasObjects = own.schema.kind === 'extension' || own.schema.kind === 'migration';
+  const hasObjects = facts.schema.kind === 'extension' || facts.schema.kind === 'migration';
   if (!hasObjects) await refuseOtherDatabase(session);
   const cluster = hasObjects ? await pollWithReplicas(session) : null;
-  const postmaster =
-    settings.dataDirectory === null ? null : await postmasterHere(session, settings.dataDirectory);
-  const peers = cluster === null ? { facts: [own], reach: [], failed: [] } : await askPeers(cluster);
-  const servers = peers.facts;
-  const registered = new Map((cluster?.registry.nodes ?? []).map((node) => [node.name, node.conninfo]));
+  const { dataDirectory } = settings;
+  const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
+  const local = { session, settings, facts, postmaster };
+  const peers = cluster === null ? { facts: [facts], reach: [], failed: [] } : await askPeers(cluster);
+  const found = [
+    ...settingFindings(settings, name),
+    ...(await serverFindings(local, cluster, peers.facts)),
+    ...peers.failed,
+    ...(postmaster === null || dataDirectory === null
+      ? []
+      : [...(await fileFindings(name, dataDirectory)), ...gateLibraryFindings(name, dataDirectory)]),
+    ...(await poolFindings(settings, name)),
+  ];
+  const findings =
+    cluster === null
+      ? [...found, ...unregistered(hasObjects, facts)]
+      : await withClusterFindings(found, local, cluster, peers);
+  return { settings, servers: peers.facts, cluster, findings };
+}
+
+/** The prerequisites of each server. */
+async function serverFindings(
+  { session, settings, facts: local }: Local,
+  cluster: ClusterPoll | null,
+  servers: readonly ServerFacts[],
+): Promise<readonly Finding[]> {
+  const nodes = cluster?.registry.nodes ?? [];
+  const registered = new Map(nodes.map((node) => [node.name, node.conninfo]));
   const master = servers.find((facts) => !facts.inRecovery);
   const replicas = (cluster?.replicas ?? []).map(({ voter }) => voter.name);
   const context = (facts: ServerFacts): ServerContext => ({
     ...contextOf(facts, session, registered, master),
     replicas: replicas.length,
   });
-  const isRemoved = !registered.has(ownName) && !replicas.includes(ownName);
+  const isReplica = replicas.includes(local.name);
   const masterSlots = master?.slots.map(({ name }) => name) ?? [];
-  const found = [
-    ...settingFindings(settings, ownName),
+  return [
     ...servers.flatMap((facts) => findingsOfServer(facts, context(facts))),
-    ...(replicas.includes(ownName)
+    ...(isReplica
       ? []
-      : [...ownFindings(own, servers, context(own)), ...unknownNameFindings(settings, registered)]),
-    ...(cluster === null ? [] : await replicaFindings(cluster, master)),
-    ...(isRemoved ? leftSlotFindings(ownName, await tryLogicalPoll(session.client), masterSlots) : []),
-    ...conninfoFindings(cluster?.registry.nodes ?? [], await conninfoReaders(session.client)),
-    ...peers.failed,
-    ...(cluster === null
+      : [...ownFindings(local, servers, context(local)), ...unknownNameFindings(settings, registered)]),
+    ...(isReplica || registered.has(local.name)
       ? []
-      : [...diskFindings(cluster), ...hostFindings(cluster), ...gateFindings(cluster)]),
-    ...(cluster === null ? [] : logicalFindings(await pollLogical(cluster))),
-    ...(postmaster === null || settings.dataDirectory === null
-      ? []
-      : [
-          ...(await fileFindings(ownName, settings.dataDirectory)),
-          ...gateLibraryFindings(ownName, settings.dataDirectory),
-        ]),
-    ...(await poolFindings(settings, ownName)),
-    ...(cluster === null
-      ? []
-      : await guardFindings(postmaster, own, settings.dataDirectory, cluster.registry)),
-    ...(cluster === null ? [] : await unitFindings(postmaster, ownName, settings, cluster.registry)),
-    ...(cluster === null
-      ? unregistered(hasObjects, own)
-      : [...ownWorkerFindings(settings, cluster), ...findingsOfCluster(cluster, servers, peers.reach)]),
-    ...(cluster === null ? [] : await replicationHostFindings(cluster)),
-    ...(cluster === null ? [] : await followingFindings(cluster, postmaster === null ? null : ownName)),
+      : leftSlotFindings(local.name, await tryLogicalPoll(session.client), masterSlots)),
+    ...conninfoFindings(nodes, await conninfoReaders(session.client)),
   ];
-  const findings = [...found, ...(cluster === null ? [] : forecastFindings(cluster, found))];
-  return { settings, servers, cluster, findings };
+}
+
+/** Adds the diagnosis, what only this host can see, and last the verdict on all of it. */
+async function withClusterFindings(
+  earlier: readonly Finding[],
+  { settings, facts, postmaster }: Local,
+  cluster: ClusterPoll,
+  { facts: servers, reach }: Peers,
+): Promise<readonly Finding[]> {
+  const following = await pollFollowing(cluster, postmaster === null ? null : facts.name);
+  const diagnosis = diagnose({ cluster, servers, reach, following, moveFacts: await pollMoveFacts(cluster) });
+  const diagnosed = findingsFor('check', diagnosis);
+  const master = servers.find(({ inRecovery }) => !inRecovery);
+  const found = [
+    ...earlier,
+    ...diagnosed,
+    ...(await replicaFindings(cluster, master, diagnosed)),
+    ...(await guardFindings(postmaster, facts, settings.dataDirectory, cluster.registry)),
+    ...(await unitFindings(postmaster, facts.name, settings, cluster.registry)),
+    ...ownWorkerFindings(settings, cluster),
+    ...(await replicationHostFindings(cluster)),
+  ];
+  return [...found, ...verdictFindings(diagnosis.forecast, found)];
+}
+
+function settingFindings({ problems, notes }: LoadedSettings, node: string): readonly Finding[] {
+  return [
+    ...problems.map((text) =>
+      about('problem', node, 'settings', text, 'correct this setting, or the worker will not start'),
+    ),
+    ...notes.map((text) => about('warning', node, 'settings', text, 'correct the name, or remove it')),
+  ];
 }
 
 /** Reports a local node_name that is not in the registry. */
@@ -162,77 +202,24 @@ function contextOf(
   };
 }
 
-function settingFindings(settings: LoadedSettings, node: string): readonly Finding[] {
-  const mend = 'correct this setting, or the worker will not start';
-  return [
-    ...settings.problems.map((text): Finding => ({ level: 'problem', node, topic: 'settings', text, mend })),
-    ...settings.notes.map(
-      (text): Finding => ({
-        level: 'warning',
-        node,
-        topic: 'settings',
-        text,
-        mend: 'correct the name, or remove it',
-      }),
-    ),
-  ];
-}
-
 function unregistered(hasObjects: boolean, own: ServerFacts): readonly Finding[] {
   if (!hasObjects) return [];
   const mend = own.inRecovery
     ? 'register the master first: pgkeeper add-node NAME CONNINFO, on the master'
     : `pgkeeper add-node ${own.name === 'this server' ? 'NAME' : own.name} CONNINFO; then each standby`;
-  return [{ level: 'problem', node: null, topic: 'registry', text: 'no node is registered', mend }];
-}
-
-interface Peers {
-  readonly facts: readonly ServerFacts[];
-  readonly reach: readonly Reach[];
-  readonly failed: readonly Finding[];
-}
-
-/** Examines all registered nodes in parallel, through the conninfos that the workers use. */
-async function askPeers(cluster: ClusterPoll): Promise<Peers> {
-  const { nodes } = cluster;
-  const answers = await Promise.all(
-    nodes
-      .filter(({ voter, poll }) => voter.kind === 'node' && poll.kind === 'answered')
-      .map(async ({ voter }): Promise<Peers> => {
-        try {
-          const client = await openFor(voter.conninfo);
-          try {
-            const facts = await factsOf(client, voter.name);
-            const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
-            // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
-            const reach = isReplaced(cluster, voter.name) ? [] : await reachFrom(client, voter.name, others);
-            return { facts: [facts], reach, failed: [] };
-          } finally {
-            client.end().catch(() => undefined);
-          }
-        } catch (error) {
-          const { kind, message } = classifyFailure(error);
-          const text = `could not be examined: ${message}`;
-          const mend = kind === 'privilege' ? grantsHint : null;
-          return {
-            facts: [],
-            reach: [],
-            failed: [{ level: 'problem', node: voter.name, topic: 'reachability', text, mend }],
-          };
-        }
-      }),
-  );
-  return {
-    facts: answers.flatMap((answer) => answer.facts),
-    reach: answers.flatMap((answer) => answer.reach),
-    failed: answers.flatMap((answer) => answer.failed),
-  };
+  return [about('problem', null, 'registry', 'no node is registered', mend)];
 }
 
 function jsonOf(report: Report, healthy: boolean): object {
   return {
     ok: healthy,
-    findings: report.findings,
+    findings: report.findings.map(({ level, node, topic, text, mend }) => ({
+      level,
+      node,
+      topic,
+      text,
+      mend,
+    })),
     settings: settingRows(report.settings),
     servers: report.servers.map(({ name, version, inRecovery }) => ({
       name,

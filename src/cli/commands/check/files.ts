@@ -8,7 +8,7 @@ import { isServerData, walNames } from '../../../process/copy/data-layout.js';
 import { type OddFile, oddFiles } from '../../../process/copy/odd-files.js';
 import { mountsInside, walPlaceOf } from '../../../process/copy/outside-places.js';
 import { messageOf } from '../../../text/error-text.js';
-import { about, type Finding, type Level } from '../../cluster/finding.js';
+import { about, type Finding, type Level } from '../../diagnosis/finding.js';
 
 const topic = 'data directory';
 const mostNamed = 5;

@@ -1,7 +1,7 @@
 /** Finds a local server that would not start again, because the commit gate's library is missing. */
 import { lacksNamedGate } from '../../../process/gate-library.js';
 import { configuredSettings, lastBinDirectory } from '../../../process/start-configuration.js';
-import { about, type Finding } from '../../cluster/finding.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
 
 export function gateLibraryFindings(node: string, dataDirectory: string): readonly Finding[] {
   const binDirectory = lastBinDirectory(dataDirectory);

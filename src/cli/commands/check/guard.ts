@@ -2,14 +2,12 @@
  * Checks that a guard runs beside this master. Works only on the master's host, for a user who can read the
  * data directory.
  */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+
 import type { Registry } from '../../../core/model/types.js';
-import { connectToAny } from '../../../process/abstract-socket.js';
-import { guardMeeting } from '../../../process/guard/guard-protocol.js';
+import { guardAnswers } from '../../../process/guard/guard-probe.js';
 import { serverProcesses } from '../../../process/processes.js';
-import { about, type Finding } from '../../cluster/finding.js';
 import { howToSee, whyUnseen } from '../../connection/unseen-server.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
 
 export interface GuardedServer {
   readonly name: string;
@@ -41,16 +39,4 @@ export async function guardFindings(
           'the log of the worker says why it does not start',
         ),
   ];
-}
-
-/** Tests whether the guard accepts a connection, and sends nothing. Null if this user cannot find out. */
-export async function guardAnswers(dataDirectory: string): Promise<boolean | null> {
-  if (!existsSync(join(dataDirectory, 'pgkeeper.guard'))) return false;
-  try {
-    const socket = await connectToAny(guardMeeting(dataDirectory).socket);
-    socket?.destroy();
-    return socket !== null;
-  } catch {
-    return null;
-  }
 }

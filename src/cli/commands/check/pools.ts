@@ -1,41 +1,9 @@
-/**
- * Checks that each configured PgBouncer answers and can be paused. Used by `check` and by the dry run of a
- * switchover.
- */
-import { placeOf } from '../../../core/formats/conninfo.js';
-import { examineConsole } from '../../../postgres/upkeep/pools.js';
+/** Checks that each configured PgBouncer answers and can be paused. */
+
 import type { LoadedSettings } from '../../../settings/load.js';
-import { type ParsedConsoles, parseConsoles } from '../../../settings/pgbouncer.js';
-import { about, type Finding } from '../../cluster/finding.js';
-
-export interface PoolPoll {
-  readonly ok: boolean;
-  readonly text: string;
-}
-
-function consolesOf(settings: LoadedSettings): ParsedConsoles {
-  return parseConsoles(settings.values.get('pgbouncer')?.text ?? '');
-}
-
-function pollEach(conninfos: readonly string[]): Promise<readonly PoolPoll[]> {
-  return Promise.all(
-    conninfos.map(async (conninfo) => {
-      const problem = await examineConsole(conninfo, 'pgkeeper');
-      return {
-        ok: problem === null,
-        text: problem ?? `PgBouncer ${placeOf(conninfo)} answers and accepts admin commands`,
-      };
-    }),
-  );
-}
-
-/** An invalid setting is returned as one failed result. */
-export async function pollPools(settings: LoadedSettings): Promise<readonly PoolPoll[]> {
-  const consoles = consolesOf(settings);
-  return consoles.kind === 'problem'
-    ? [{ ok: false, text: `pg_keeper.pgbouncer: ${consoles.message}` }]
-    : pollEach(consoles.conninfos);
-}
+import { consolesOf, pollEach } from '../../cluster/pool-poll.js';
+import type { Finding } from '../../diagnosis/finding.js';
+import { about } from '../../diagnosis/finding.js';
 
 export async function poolFindings(settings: LoadedSettings, node: string): Promise<readonly Finding[]> {
   const consoles = consolesOf(settings);

@@ -1,26 +1,26 @@
-/** Checks the replicas: their state, their names, their settings, and their logical slots. */
+/** Checks the replicas: their names, their settings, and their logical slots. */
+
 import { applyDelaySetting } from '../../../process/apply-delay.js';
 import { offOnReplica } from '../../../settings/cluster/replica-values.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../cluster/cluster-poll.js';
-import { about, type Finding } from '../../cluster/finding.js';
-import { leftSlotFindings, tryLogicalPoll } from '../../cluster/frozen-slots.js';
-import { replicaTroubles } from '../../cluster/replica-status.js';
-import { factsOf, openFor, type ServerFacts, settingOf } from './facts.js';
-import { replicaLimitFindings } from './limits.js';
+import { tryLogicalPoll } from '../../cluster/logical-poll.js';
+import { factsOf, openFor, type ServerFacts, settingOf } from '../../cluster/server-facts.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
+import { replicaLimitFindings } from '../../diagnosis/prerequisites/limits.js';
+import { leftSlotFindings } from '../../diagnosis/subjects/frozen-slots.js';
 
 export async function replicaFindings(
   cluster: ClusterPoll,
   master: ServerFacts | undefined,
+  diagnosed: readonly Finding[],
 ): Promise<readonly Finding[]> {
-  const troubles = replicaTroubles(cluster);
   const examine = async (replica: ReplicaPoll): Promise<readonly Finding[]> => {
     const { name } = replica.voter;
-    const found = [
-      ...troubles.filter(({ node }) => node === name),
-      ...nameFindings(replica),
-      ...(await serverFindings(replica, master)),
-    ];
-    return found.length > 0 ? found : [about('ok', name, 'replica', 'streams, and its worker runs')];
+    const found = [...nameFindings(replica), ...(await serverFindings(replica, master))];
+    const isTroubled = diagnosed.some(({ node, topic }) => node === name && topic === 'replica');
+    return isTroubled || found.length > 0
+      ? found
+      : [about('ok', name, 'replica', 'streams, and its worker runs')];
   };
   return (await Promise.all((cluster.replicas ?? []).map(examine))).flat();
 }

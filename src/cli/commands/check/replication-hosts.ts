@@ -5,8 +5,8 @@ import type { Voter } from '../../../core/model/types.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
-import { about, type Finding } from '../../cluster/finding.js';
-import { openFor } from './facts.js';
+import { openFor } from '../../cluster/server-facts.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
 
 const topic = 'replication_host';
 const boundMs = 10_000;

@@ -5,9 +5,9 @@ import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import type { Finding, Level } from '../../cluster/finding.js';
+import { addressText, type ServerFacts } from '../../cluster/server-facts.js';
+import type { Finding, Level } from '../../diagnosis/finding.js';
 import { counted, wrapped } from '../../terminal/output.js';
-import { addressText, type ServerFacts } from './facts.js';
 
 export interface Report {
   readonly settings: LoadedSettings;

@@ -16,7 +16,7 @@ import {
 } from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
 import type { LoadedSettings } from '../../../settings/load.js';
-import { about, type Finding } from '../../cluster/finding.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
 import { shippedFile } from '../../terminal/version.js';
 
 const answerBoundMs = 3000;

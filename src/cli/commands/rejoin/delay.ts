@@ -1,10 +1,11 @@
 /** `pgkeeper rejoin` on a delayed replica: makes the server replay the WAL that its delay holds back. */
+
 import { join } from 'node:path';
 import { applyDelayIn, applyDelaySetting } from '../../../process/apply-delay.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { readDataDirectory } from '../../../process/data-directory.js';
-import { reloadServer } from '../setup/local-server.js';
+import { reloadBySignal } from '../../../process/reload.js';
 
 /** Null if there is no delay, or if the configuration cannot be read. */
 export function delayAt(dataDirectory: string): string | null {
@@ -28,7 +29,7 @@ export async function suspendDelay(dataDirectory: string): Promise<void> {
   for (const signal of signals) process.once(signal, interrupted);
   try {
     changeConfiguration(file, { [applyDelaySetting]: '0' });
-    await reloadServer(dataDirectory);
+    await reloadBySignal(dataDirectory);
   } finally {
     restore();
     for (const signal of signals) process.off(signal, interrupted);

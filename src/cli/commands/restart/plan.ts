@@ -3,17 +3,12 @@
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../cluster/cluster-poll.js';
-import { isReplaced } from '../../cluster/host-findings.js';
 import { loginOnMaster } from '../../cluster/master-login.js';
+import { pollMoveFacts } from '../../cluster/move-facts.js';
 import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
-import { answerWithinMs, Nodes } from '../../requests/node-sessions.js';
-import { type Configuration, readConfiguration } from '../../requests/pending-configuration.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { Refusals } from '../../terminal/refusals.js';
-import { unknownNode } from '../../terminal/unknown-node.js';
-import { rehearsalOf } from '../switchover/rehearsal.js';
-import { type NodeFacts, restartOrder, type Step } from './order.js';
+import { warningText } from '../../diagnosis/finding.js';
+import { lossesOf } from '../../diagnosis/moves/losses.js';
 import {
   commitsWaitFor,
   majorityProblem,
@@ -21,7 +16,15 @@ import {
   observationOf,
   restartProblem,
   standbyProblem,
-} from './readiness.js';
+} from '../../diagnosis/moves/readiness.js';
+import { rehearsalOf } from '../../diagnosis/moves/switchover.js';
+import { isReplaced } from '../../diagnosis/subjects/hosts.js';
+import { answerWithinMs, Nodes } from '../../requests/node-sessions.js';
+import { type Configuration, readConfiguration } from '../../requests/pending-configuration.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { Refusals } from '../../terminal/refusals.js';
+import { unknownNode } from '../../terminal/unknown-node.js';
+import { type NodeFacts, restartOrder, type Step } from './order.js';
 import { refuseLowReplicas } from './replicas.js';
 
 export interface Selection {
@@ -71,7 +74,8 @@ export async function planRestart(session: Session, selection: Selection): Promi
   if (selected.includes(master)) await refuseLowReplicas(cluster, configurations.get(master)?.next ?? {});
   await refuseUnfitSteps(cluster, steps, nodes);
   const replaced = selected.filter((name) => isReplaced(cluster, name));
-  return { master, steps, skipped, warnings: warningsOf(cluster, steps), configurations, replaced, nodes };
+  const warnings = [...warningsOf(cluster, steps), ...(await lossWarnings(cluster, steps))];
+  return { master, steps, skipped, warnings, configurations, replaced, nodes };
 }
 
 function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly string[] {
@@ -207,4 +211,9 @@ function warningsOf(cluster: ClusterPoll, steps: readonly Step[]): readonly stri
     ...(syncOf(registry) === 'degraded' ? ['synchronous replication is degraded'] : []),
     ...(pauseOf(registry) === null ? [] : ['the cluster is paused: no node takes over if the master fails']),
   ];
+}
+
+async function lossWarnings(cluster: ClusterPoll, steps: readonly Step[]): Promise<readonly string[]> {
+  const move = steps.find((step) => step.action === 'switchover');
+  return move === undefined ? [] : lossesOf(await pollMoveFacts(cluster), move.target).map(warningText);
 }

@@ -3,13 +3,13 @@
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
+import { masterProblem, observationOf } from '../../diagnosis/moves/readiness.js';
 import { readConfiguration } from '../../requests/pending-configuration.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import type { Step } from './order.js';
 import { type Plan, planRestart } from './plan.js';
-import { masterProblem, observationOf } from './readiness.js';
 import { StepRun } from './steps.js';
 
 export interface RestartOptions extends ConnectionOptions {

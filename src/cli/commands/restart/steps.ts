@@ -1,4 +1,5 @@
 /** Carries out one step of a restart, and waits until the cluster has recovered from it. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { pauseOf } from '../../../core/model/plan.js';
@@ -7,14 +8,15 @@ import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
+import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem } from '../../diagnosis/moves/readiness.js';
+import { rehearsalOf } from '../../diagnosis/moves/switchover.js';
 import { type Nodes, newToken } from '../../requests/node-sessions.js';
 import { readConfiguration } from '../../requests/pending-configuration.js';
 import { saidOnce, untilFinished } from '../../requests/switchover-request.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
-import { rehearsalOf } from '../switchover/rehearsal.js';
 import type { Step } from './order.js';
-import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem, stepProblem } from './readiness.js';
+import { stepProblem } from './step-problem.js';
 
 const pollMs = 300;
 /** A wait is explained once it has had the same cause for this long. */

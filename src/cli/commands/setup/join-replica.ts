@@ -1,4 +1,5 @@
 /** `pgkeeper join --replica`: what differs from the join of a node, in the checks and in the last steps. */
+
 import { join } from 'node:path';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
@@ -9,6 +10,7 @@ import { withClient } from '../../../postgres/client/connect.js';
 import { applyDelayIn, applyDelaySetting } from '../../../process/apply-delay.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
+import { reloadBySignal } from '../../../process/reload.js';
 import { formatDuration, parseDuration } from '../../../text/duration.js';
 import { call } from '../../connection/call.js';
 import type { Session } from '../../connection/session.js';
@@ -18,7 +20,7 @@ import type { CloneTarget } from '../../standby/target.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { type JoinOptions, type JoinSource, onPresentMaster, withPassword } from './join-source.js';
-import { type LocalServer, reloadServer } from './local-server.js';
+import type { LocalServer } from './local-server.js';
 import { workerSteps } from './node-steps.js';
 import type { Step } from './plan.js';
 
@@ -129,7 +131,7 @@ export function replicaSteps(joining: Joining, name: string, plan: ReplicaPlan):
   const { upstream, delay, isDelayedAlready } = plan;
   const change = (changes: Readonly<Record<string, string>>): Promise<void> => {
     changeConfiguration(join(server.dataDirectory, 'postgresql.auto.conf'), changes);
-    return reloadServer(server.dataDirectory);
+    return reloadBySignal(server.dataDirectory);
   };
   const until = async (sql: string, values: readonly string[], failure: string): Promise<void> => {
     if (!isDelayedAlready) await untilRow(joining, sql, values, `${name} ${failure}`);

@@ -1,9 +1,9 @@
-/** Starts, restarts and reloads the local server for `init`, `join` and `uninstall`. */
+/** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { lastValue } from '../../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
-import { learnLogFile, runningPostmaster } from '../../../process/log-file.js';
+import { learnLogFile } from '../../../process/log-file.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
 import { textOf } from '../../../process/text-of.js';
@@ -77,14 +77,6 @@ export async function stopServer(server: LocalServer): Promise<string | null> {
 
 export async function restartServer(server: LocalServer): Promise<void> {
   await startServer(server, (await stopServer(server)) ?? server.services?.server ?? null);
-}
-
-export async function reloadServer(dataDirectory: string): Promise<void> {
-  const postmaster = await runningPostmaster(dataDirectory);
-  if (postmaster === null) throw new Error(`the server in ${dataDirectory} does not run`);
-  process.kill(Number(postmaster.pid), 'SIGHUP');
-  // The postmaster reads the files before it accepts its next connection, but only once it has the signal.
-  await new Promise((done) => setTimeout(done, 200));
 }
 
 /** A restart ends the sessions of clients, so it needs --restart or a yes on the terminal. */

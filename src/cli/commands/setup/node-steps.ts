@@ -1,9 +1,10 @@
 /** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
 
+import { reloadBySignal } from '../../../process/reload.js';
 import { call } from '../../connection/call.js';
 import type { Session } from '../../connection/session.js';
-import { setReplicationHost } from '../replication-host.js';
-import { type LocalServer, reloadServer, restartServer, startServer } from './local-server.js';
+import { setReplicationHost } from '../../requests/replication-host.js';
+import { type LocalServer, restartServer, startServer } from './local-server.js';
 import type { SettingValues, SetupOptions } from './options.js';
 import type { ServerOwner } from './owner.js';
 import type { Step } from './plan.js';
@@ -36,7 +37,7 @@ export function configurationStep(
 ): Step {
   if (restartFor.length > 0)
     return { text: `restart the server, for ${restartFor.join(', ')}`, run: () => restartServer(server) };
-  if (runs) return { text: 'reload the server', run: () => reloadServer(server.dataDirectory) };
+  if (runs) return { text: 'reload the server', run: () => reloadBySignal(server.dataDirectory) };
   const run = (): Promise<void> => {
     makeSocketFolder(owner, settings);
     return startServer(server);

@@ -11,16 +11,18 @@ import { lastValue } from '../../../process/configuration-file.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import { dataPlaceOf } from '../../../process/data-directory.js';
 import { namesGate, preloadSetting } from '../../../process/gate-library.js';
+import { guardAnswers } from '../../../process/guard/guard-probe.js';
+import { reloadBySignal } from '../../../process/reload.js';
 import { workerPid, workerRuns } from '../../../process/single-worker.js';
 import { keepAsPlainSettings } from '../../../settings/cluster/plain-settings.js';
 import { withoutSharedMarks } from '../../../settings/hba/shared-block.js';
-import { leavingWarnings, tryLogicalPoll, uninstallWarnings } from '../../cluster/frozen-slots.js';
+import { tryLogicalPoll } from '../../cluster/logical-poll.js';
 import type { Session } from '../../connection/session.js';
+import { leavingWarnings, uninstallWarnings } from '../../diagnosis/subjects/frozen-slots.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
-import { guardAnswers } from '../check/guard.js';
 import { removeGateFromFiles } from './gate-setting.js';
 import {
   leavingSteps,
@@ -30,7 +32,7 @@ import {
   resetReplication,
   waitUntil,
 } from './leaving.js';
-import { directoryAt, hbaFileOf, isRunning, reloadServer } from './local-server.js';
+import { directoryAt, hbaFileOf, isRunning } from './local-server.js';
 import { editFile, withoutBlock } from './marked-block.js';
 import { isRoot, ownerFor } from './owner.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
@@ -200,7 +202,7 @@ async function removeTraces(given: DataDirectory): Promise<void> {
     withoutBlock(withoutSharedMarks(text), (line) => !line.startsWith('local ')),
   );
   for (const name of workerFiles) rmSync(join(directory.path, name), { force: true });
-  await reloadServer(directory.path);
+  await reloadBySignal(directory.path);
 }
 
 async function endText({ client }: Session, { isStandby }: Membership): Promise<string> {

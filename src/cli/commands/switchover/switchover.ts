@@ -6,20 +6,19 @@
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
-import { pollAsked, pollCluster } from '../../cluster/cluster-poll.js';
+import { pollAsked } from '../../cluster/cluster-poll.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { conninfoOf } from '../../connection/connection-options.js';
-import { answerBoundMs, withSession } from '../../connection/session.js';
+import { answerBoundMs } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { type RequestRow, saidOnce, untilFinished } from '../../requests/switchover-request.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
-import { clientWarnings } from './client-rules.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
-import { warnOfLostSlots } from './logical-slots.js';
-import { rehearsalOf, rehearse, type SwitchoverOptions } from './rehearsal.js';
+import { warnOfLosses } from './losses.js';
+import { rehearse, type SwitchoverOptions } from './rehearsal.js';
 
 interface NodeRow extends FormerMaster {
   readonly is_master: boolean;
@@ -45,10 +44,7 @@ export async function runSwitchover(
   const until = performance.now() + timeoutMs;
   const { id, nodes, master, warnings } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;
-    const warnings = [
-      ...(await warnOfLostClients(conninfo, target)),
-      ...(await warnOfLostSlots(session, target, timeoutMs)),
-    ];
+    const warnings = await warnOfLosses(conninfo, target, timeoutMs);
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
@@ -76,16 +72,6 @@ export async function runSwitchover(
   );
   stopTelling();
   return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until, warnings);
-}
-
-/** Returns the warnings that it has printed. A role that may only request a switchover gets none. */
-async function warnOfLostClients(conninfo: string, target: string | null): Promise<readonly string[]> {
-  // A poll that times out closes its session, and the request still needs the command's.
-  const cluster = await withSession(conninfo, pollCluster).catch(() => null);
-  const warnings =
-    cluster === null ? [] : await clientWarnings(cluster, target ?? rehearsalOf(cluster, null).target);
-  for (const text of warnings) say(`warning: ${text}`);
-  return warnings;
 }
 
 /** On Ctrl-C, says that the request keeps running, and then lets the signal end the process. */

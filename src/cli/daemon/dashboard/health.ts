@@ -3,7 +3,7 @@
  * warning if anything else needs attention. Pure.
  */
 import type { Cluster, Overview } from '../../../http/dashboard/data.js';
-import type { ClusterStatus } from '../../cluster/cluster-status.js';
+import type { ClusterStatus } from '../../diagnosis/cluster-status.js';
 import { counted } from '../../terminal/output.js';
 
 export function healthOf(status: ClusterStatus, cluster: Cluster, isHolding: boolean): Overview['health'] {

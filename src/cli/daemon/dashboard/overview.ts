@@ -1,58 +1,44 @@
 /** What the dashboard shows of a poll. It copies chosen fields only, because a poll holds conninfos. Pure. */
+
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
-import { formatBytes } from '../../../text/bytes.js';
 import { formatDuration } from '../../../text/duration.js';
-import { type ClusterPoll, holdsCommits } from '../../cluster/cluster-poll.js';
-import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../cluster/cluster-status.js';
-import { strictWaitOf } from '../../cluster/durability.js';
-import { type Forecast, forecastOf } from '../../cluster/forecast.js';
-import { replicaTroubles, senderOf } from '../../cluster/replica-status.js';
-import { statusOf } from '../../commands/status.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../diagnosis/cluster-status.js';
+import { diagnose, troublesOf } from '../../diagnosis/diagnose.js';
+import { shortMend } from '../../diagnosis/finding.js';
+import type { Forecast } from '../../diagnosis/forecast/forecast.js';
+import { senderOf } from '../../diagnosis/replica-status.js';
+import { statusFrom } from '../../diagnosis/status.js';
+import { farBehind } from '../../diagnosis/subjects/lag.js';
+import { commitsWait } from '../../diagnosis/subjects/sync.js';
 import { listenerUrlOf } from '../listener-url.js';
 import { healthOf } from './health.js';
-import { withRemedy } from './remedies.js';
-
-/** Eight WAL segments of the default size. The page must not say that all is well beside such a lag. */
-const farBehindBytes = 128 * 1024 * 1024;
 
 export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { readonly cluster: Cluster } {
-  const status = statusOf(poll);
-  const forecast = forecastOf(poll);
-  const isHolding = holdsCommits(poll) || strictWaitOf(poll) !== null;
-  // The forecast repeats some warnings of `status`.
-  const further = forecast.warnings.filter((text) => !status.warnings.some((known) => known.includes(text)));
+  const diagnosis = diagnose({ cluster: poll });
+  const { forecast } = diagnosis;
+  const status = statusFrom(diagnosis);
+  const troubles = troublesOf(diagnosis);
+  const isHolding = troubles.some(({ code }) => code === commitsWait.code);
+  const troubled = new Set(troubles.map(({ node }) => node));
+  const lagging = new Set(troubles.filter(({ code }) => code === farBehind.code).map(({ node }) => node));
   const cluster: Cluster = {
     epoch: status.epoch,
     master: status.master,
     votes: status.quorum,
     sync: syncText(status, isHolding),
     members: [
-      ...status.nodes.map((node) => memberOf(poll, node, forecast.master_alive)),
-      ...status.replicas.map((replica) => replicaMember(poll, replica)),
+      ...status.nodes.map((node) => memberOf(poll, node, forecast.master_alive, lagging.has(node.name))),
+      ...status.replicas.map((replica) => replicaMember(poll, replica, troubled.has(replica.name))),
     ],
     takeover: takeoverOf(forecast),
-    warnings: [...status.warnings, ...further, ...lagWarnings(status)].map(maskConninfo).map(withRemedy),
+    warnings: troubles.map((found) => ({
+      text: maskConninfo(found.sentence),
+      remedy: maskConninfo(shortMend(found) ?? 'run pgkeeper check'),
+    })),
   };
   return { health: healthOf(status, cluster, isHolding), cluster };
-}
-
-function lagWarnings({ nodes, replicas }: ClusterStatus): readonly string[] {
-  return [...nodes, ...replicas.map(withoutDelay)]
-    .filter(isFarBehind)
-    .map(
-      ({ name, lag_bytes: lag }) =>
-        `${name} is ${formatBytes(lag)} behind; if the lag keeps growing, check its network, its disk and its long queries`,
-    );
-}
-
-/** The replay of a delayed replica is meant to be behind. */
-function withoutDelay(replica: ReplicaStatus): ReplicaStatus {
-  return replica.delay_ms ? { ...replica, lag_bytes: replica.receive_lag_bytes } : replica;
-}
-
-function isFarBehind({ lag_bytes: lag }: Pick<NodeStatus, 'lag_bytes'>): boolean {
-  return lag !== null && lag >= farBehindBytes;
 }
 
 function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHolding: boolean): string {
@@ -68,7 +54,7 @@ function streamOf(poll: ClusterPoll, sender: string | null): Pick<Member, 'upstr
   return { upstream: isSenderSilent ? null : sender, isSenderSilent };
 }
 
-function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): Member {
+function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean, isFarBehind: boolean): Member {
   const polled = poll.nodes.find(({ voter }) => voter.name === node.name);
   const stream = streamOf(poll, polled === undefined ? null : senderOf(poll, polled));
   const reported = poll.registered.find(({ name }) => name === node.name)?.state ?? '';
@@ -77,7 +63,7 @@ function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): 
   return {
     name: node.name,
     role: node.role,
-    level: levelOf(node, poll.registry.master, stream.upstream),
+    level: levelOf(node, poll.registry.master, stream.upstream !== null && !isFarBehind),
     state: node.disk === null ? state : `${state}, disk ${node.disk}`,
     isReachable: node.reachable,
     address: node.address,
@@ -92,11 +78,9 @@ function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean): 
   };
 }
 
-function replicaMember(poll: ClusterPoll, replica: ReplicaStatus): Member {
+function replicaMember(poll: ClusterPoll, replica: ReplicaStatus, isTroubled: boolean): Member {
   const { name, reachable, delay_ms: delayMs } = replica;
   const polled = poll.replicas?.find(({ voter }) => voter.name === name);
-  const isTroubled =
-    replicaTroubles(poll).some(({ node }) => node === name) || isFarBehind(withoutDelay(replica));
   const state =
     replica.role === 'promoted' ? 'promoted' : reachable && !replica.worker ? 'no worker' : replica.state;
   return {
@@ -117,12 +101,12 @@ function replicaMember(poll: ClusterPoll, replica: ReplicaStatus): Member {
   };
 }
 
-function levelOf(node: NodeStatus, master: string | null, upstream: string | null): Level {
+function levelOf(node: NodeStatus, master: string | null, keepsUp: boolean): Level {
   if (!node.reachable || node.disk !== null) return 'problem';
   if (node.role === 'witness') return 'ok';
   if ((node.role === 'master') !== (node.name === master)) return 'problem';
   if (node.role === 'master') return node.state.startsWith('master:') ? 'ok' : 'warning';
-  return node.state === 'standby:connected' && upstream !== null && !isFarBehind(node) ? 'ok' : 'warning';
+  return node.state === 'standby:connected' && keepsUp ? 'ok' : 'warning';
 }
 
 function takeoverOf(forecast: Forecast): Takeover {
@@ -132,7 +116,7 @@ function takeoverOf(forecast: Forecast): Takeover {
     next: forecast.would_promote,
     why: forecast.why,
     places: forecast.places.map(({ name, place, reason }) => ({ name, place, reason: maskConninfo(reason) })),
-    blockedBy: forecast.blocked_by,
+    blockedBy: forecast.blockers.map(({ text }) => text),
     wayOut: forecast.way_out?.split('\n').map(maskConninfo) ?? [],
     outage: outage && {
       crashMs: outage.crash_ms + outage.fencing_command_ms,

@@ -1,0 +1,51 @@
+/** Reads the logical slots of the master and of its standbys. */
+
+import type pg from 'pg';
+import type { AwaitedSetting } from '../../core/replication/awaited-slots.js';
+import type { LogicalPoll } from '../../core/replication/logical-slots.js';
+import { withClient } from '../../postgres/client/connect.js';
+import { pollLogicalSlots, readAwaitedSlots } from '../../postgres/upkeep/logical-slots.js';
+import type { ClusterPoll } from './cluster-poll.js';
+import { answered, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
+
+export interface LogicalNode {
+  readonly name: string;
+  readonly poll: LogicalPoll;
+  readonly managesSlots: boolean;
+  /** Null before PostgreSQL 17. */
+  readonly awaited: AwaitedSetting | null;
+}
+
+export interface LogicalCluster {
+  readonly master: LogicalNode;
+  /** The standbys that answered. */
+  readonly standbys: readonly LogicalNode[];
+}
+
+/** Null if the master does not answer or has no logical slot. */
+export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster | null> {
+  const nodes = cluster.nodes.filter((node) => node.voter.kind === 'node' && answered(node) !== null);
+  const masterNode = nodes.find(({ voter }) => voter.name === cluster.registry.master);
+  if (masterNode === undefined || answered(masterNode)?.hasLogicalSlots !== true) return null;
+  const ask = (node: (typeof nodes)[number]): Promise<LogicalNode | null> => {
+    const { name, conninfo } = node.voter;
+    const seen = answered(node);
+    const managesSlots = seen === null || settingsOfNode(seen, name).settings?.manageSlots !== false;
+    const read = async (client: pg.Client) => {
+      const poll = await pollLogicalSlots(client, serverPollDeadlineMs);
+      const awaited = poll.major < 17 ? null : await readAwaitedSlots(client, serverPollDeadlineMs);
+      return { name, poll, managesSlots, awaited };
+    };
+    const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
+    return withClient(conninfo, options, read).catch(() => null);
+  };
+  const standbys = await Promise.all(nodes.filter((node) => node !== masterNode).map(ask));
+  const master = await ask(masterNode);
+  if (master === null || master.poll.inRecovery) return null;
+  return { master, standbys: standbys.filter((one) => one !== null) };
+}
+
+/** Null if the server does not answer. */
+export function tryLogicalPoll(client: pg.Client): Promise<LogicalPoll | null> {
+  return pollLogicalSlots(client, serverPollDeadlineMs).catch(() => null);
+}

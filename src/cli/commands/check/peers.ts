@@ -1,0 +1,53 @@
+/** Reads the facts of all registered nodes, and tests the connections between them. */
+
+import { classifyFailure } from '../../../postgres/client/failure.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import type { Reach, ServerFacts } from '../../cluster/server-facts.js';
+import { factsOf, openFor, reachFrom } from '../../cluster/server-facts.js';
+import { grantsHint } from '../../connection/sql-failure.js';
+import type { Finding } from '../../diagnosis/finding.js';
+import { about } from '../../diagnosis/finding.js';
+import { isReplaced } from '../../diagnosis/subjects/hosts.js';
+
+export interface Peers {
+  readonly facts: readonly ServerFacts[];
+  readonly reach: readonly Reach[];
+  readonly failed: readonly Finding[];
+}
+
+/** Examines all registered nodes in parallel, through the conninfos that the workers use. */
+export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
+  const { nodes } = cluster;
+  const answers = await Promise.all(
+    nodes
+      .filter(({ voter, poll }) => voter.kind === 'node' && poll.kind === 'answered')
+      .map(async ({ voter }): Promise<Peers> => {
+        try {
+          const client = await openFor(voter.conninfo);
+          try {
+            const facts = await factsOf(client, voter.name);
+            const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
+            // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
+            const reach = isReplaced(cluster, voter.name) ? [] : await reachFrom(client, voter.name, others);
+            return { facts: [facts], reach, failed: [] };
+          } finally {
+            client.end().catch(() => undefined);
+          }
+        } catch (error) {
+          const { kind, message } = classifyFailure(error);
+          const text = `could not be examined: ${message}`;
+          const mend = kind === 'privilege' ? grantsHint : null;
+          return {
+            facts: [],
+            reach: [],
+            failed: [about('problem', voter.name, 'reachability', text, mend)],
+          };
+        }
+      }),
+  );
+  return {
+    facts: answers.flatMap((answer) => answer.facts),
+    reach: answers.flatMap((answer) => answer.reach),
+    failed: answers.flatMap((answer) => answer.failed),
+  };
+}

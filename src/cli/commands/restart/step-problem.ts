@@ -1,0 +1,20 @@
+/** Whether a step of a restart may begin. Pure. */
+
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import {
+  majorityProblem,
+  masterProblem,
+  restartProblem,
+  standbyProblem,
+} from '../../diagnosis/moves/readiness.js';
+import type { Step } from './order.js';
+
+/** Why the step must not begin now, or null. */
+export function stepProblem(cluster: ClusterPoll, master: string, step: Step): string | null {
+  return (
+    masterProblem(cluster, master) ??
+    (step.action === 'switchover' ? standbyProblem(cluster, step.target) : null) ??
+    (step.action === 'restart-standby' ? restartProblem(cluster, step.node) : null) ??
+    majorityProblem(cluster, step.node)
+  );
+}

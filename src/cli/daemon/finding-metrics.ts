@@ -1,0 +1,33 @@
+/** `GET /metrics/cluster`: the findings of a poll. Unlike `/metrics`, it connects to every node. */
+
+import { Scrape } from '../../http/metrics/scrape.js';
+import type { Answer, NodeSource, Route } from '../../http/route.js';
+import { diagnose, troublesOf } from '../diagnosis/diagnose.js';
+import type { Finding } from '../diagnosis/finding.js';
+import type { ClusterSnapshot } from './cluster-snapshot.js';
+
+export function findingMetricsRoute(source: NodeSource, snapshot: ClusterSnapshot): Route {
+  const troubles = snapshot.shaped((latest) => ({
+    found: latest.kind === 'none' ? null : troublesOf(diagnose({ cluster: latest.cluster })),
+  }));
+  const answer = async (): Promise<Answer> => {
+    const { found } = await troubles();
+    const scrape = new Scrape('pgkeeper', {
+      cluster_name: source.clusterName(),
+      node_name: source.view().name,
+    });
+    addFindingMetrics(scrape, found);
+    return scrape.answer();
+  };
+  return { isOpen: false, answer };
+}
+
+/** `found` is null if no server could be polled. */
+export function addFindingMetrics(scrape: Scrape, found: readonly Finding[] | null): void {
+  scrape.gauge('cluster_poll_ok', 'Whether the cluster could be polled from this node.', found !== null);
+  scrape.gauge(
+    'cluster_finding',
+    'A problem or warning that the dashboard shows. `subject` is the node concerned, or empty for the cluster.',
+    (found ?? []).map(({ level, topic, node }) => [{ level, topic, subject: node ?? '' }, 1] as const),
+  );
+}

@@ -1,0 +1,98 @@
+/** A finding: one fact about the cluster, its severity, its fix, and the commands that show it. */
+
+/** A problem prevents or endangers a failover, and fails `check`. A warning does not. */
+export type Level = 'ok' | 'warning' | 'problem';
+
+/** The dashboard and the metrics choose for themselves (diagnose.ts). */
+export type View = 'status' | 'check' | 'explain';
+
+/** A kind of finding. */
+export interface Condition {
+  /** Code branches on this, and never on a sentence. It is not printed, so it may change. */
+  readonly code: string;
+  readonly level: Level;
+  /** Printed by `check --json` and by the metrics. Never change a released value. */
+  readonly topic: string;
+  readonly shownBy: readonly View[];
+}
+
+export interface Advice {
+  readonly text: string;
+  /** The fix. Lines after the first are commands and are never wrapped. */
+  readonly mend: string;
+}
+
+export interface Finding extends Condition {
+  /** The node concerned, or null for the whole cluster. */
+  readonly node: string | null;
+  /** The fact, as `check` prints it after the node's name. */
+  readonly text: string;
+  /** The fact as a sentence that stands alone. */
+  readonly sentence: string;
+  /** As in `Advice`, or null if no fix is needed. */
+  readonly mend: string | null;
+}
+
+/** By default, `status` and `check` show the condition. */
+export function condition(
+  code: string,
+  level: Level,
+  topic: string,
+  shownBy: readonly View[] = ['status', 'check'],
+): Condition {
+  return { code, level, topic, shownBy };
+}
+
+/** `text` is a whole sentence. */
+export function findingOf(
+  kind: Condition,
+  node: string | null,
+  text: string,
+  mend: string | null = null,
+): Finding {
+  return { ...kind, node, text, sentence: text, mend };
+}
+
+/** `text` continues the node's name, as "has no running worker" does. `check` can then merge several nodes. */
+export function nodeFinding(
+  kind: Condition,
+  node: string,
+  text: string,
+  mend: string | null = null,
+): Finding {
+  return { ...kind, node, text, sentence: `${node} ${text}`, mend };
+}
+
+/** A finding that only `check` lists. Its topic serves as its code. */
+export function about(
+  level: Level,
+  node: string | null,
+  topic: string,
+  text: string,
+  mend: string | null = null,
+): Finding {
+  const sentence = node === null ? text : `${node}: ${text}`;
+  return { ...condition(topic, level, topic, ['check']), node, text, sentence, mend };
+}
+
+/** The same for one server. */
+export function finding(
+  level: Level,
+  server: { readonly name: string },
+  topic: string,
+  text: string,
+  mend: string | null = null,
+): Finding {
+  return about(level, server.name, topic, text, mend);
+}
+
+/** The fix in one line. Only `check` has room for the commands of a longer one. */
+export function shortMend({ mend }: Finding): string | null {
+  return mend?.includes('\n') ? 'pgkeeper check shows how to fix it' : mend;
+}
+
+/** The fact and its fix, as `status` and `explain` print them. */
+export function warningText(found: Finding): string {
+  const mend = shortMend(found);
+  return mend === null ? found.sentence : `${found.sentence}; ${mend}`;
+}

@@ -1,0 +1,48 @@
+/** Chooses the node to which a master hands over when its unit stops. Pure. */
+
+import { neededOf } from '../../../core/lease/lease.js';
+import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import { answered, workerStateOf } from '../../cluster/cluster-poll.js';
+import type { MoveFacts } from '../../cluster/move-facts.js';
+import { quorumOf } from '../../cluster/quorum.js';
+import { hostConditionsOf, isReplaced } from '../subjects/hosts.js';
+import type { Loss } from './losses.js';
+import { lossesOf } from './losses.js';
+import { bestOf, rehearsalOf } from './switchover.js';
+
+export type HandoverChoice = { readonly target: string } | { readonly target: null; readonly why: string };
+
+/** A final loss rules a node out. A curable one does not, because the failover that would follow has it too. */
+export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
+  const { cluster } = facts;
+  const { registry } = cluster;
+  const none = (why: string): HandoverChoice => ({ target: null, why });
+  if (pauseOf(registry) !== null) return none('the cluster is paused');
+  const staying = cluster.nodes.filter(
+    (node) =>
+      node.voter.name !== self &&
+      answered(node) !== null &&
+      !hostConditionsOf(cluster, node.voter.name).includes('stopping'),
+  );
+  const votes = staying.filter(({ voter }) => registry.voters.some(({ name }) => name === voter.name)).length;
+  const needed = neededOf(registry, quorumOf(cluster, self));
+  if (votes < needed) return none(`only ${votes} of the ${needed} needed voters would keep running`);
+  const candidates = staying.flatMap((node) => {
+    const { name, kind } = node.voter;
+    const priority = priorityOf(registry, name, answered(node)?.observation.priority ?? 0);
+    const isCandidate = kind === 'node' && priority > 0 && !isInMaintenance(registry, name);
+    return isCandidate && workerStateOf(cluster, name) !== null && !isReplaced(cluster, name) ? [name] : [];
+  });
+  const lossesAt = (name: string): readonly Loss[] => lossesOf(facts, name);
+  const incurableAt = (name: string): readonly Loss[] =>
+    lossesAt(name).filter(({ outlook }) => outlook !== 'curable');
+  const allowed = candidates.filter((name) => incurableAt(name).length === 0);
+  // A node that fails a check now may pass it within seconds, as after its own restart. The worker waits for that.
+  const ready = allowed.filter((name) => rehearsalOf(cluster, name).would_be_done);
+  const lossless = ready.filter((name) => lossesAt(name).length === 0);
+  const target = bestOf(cluster, lossless) ?? bestOf(cluster, ready) ?? bestOf(cluster, allowed);
+  if (target !== null) return { target };
+  return none(
+    candidates.flatMap(incurableAt)[0]?.sentence ?? 'no standby that keeps running can become master',
+  );
+}

@@ -1,0 +1,52 @@
+/** Servers that this host, or another node, cannot reach. Pure. */
+
+import type { Voter } from '../../../core/model/types.js';
+import type { Failure } from '../../../postgres/client/failure.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import type { Reach } from '../../cluster/server-facts.js';
+import { failureText } from '../../connection/failure-text.js';
+import type { Finding } from '../finding.js';
+import { about, condition, nodeFinding } from '../finding.js';
+
+const unreachable = condition('unreachable', 'problem', 'reachability');
+/** All other nodes reach the server, so only this host is affected. */
+const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reachability');
+
+export function reachabilityFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
+  const silent = cluster.nodes.flatMap(({ voter, poll }) =>
+    poll.kind === 'silent' ? [silentFinding(voter, poll.failure, reach)] : [],
+  );
+  const lost = reach.filter(({ reached, to }) => !reached && !silent.some(({ node }) => node === to));
+  if (reach.length > 0 && silent.length + lost.length === 0)
+    return [about('ok', null, 'reachability', 'every node can connect to every other node')];
+  return [...silent, ...lost.map(oneWayFinding)];
+}
+
+function silentFinding({ name, kind }: Voter, failure: Failure, reach: readonly Reach[]): Finding {
+  const asked = reach.filter(({ to }) => to === name);
+  const failed = asked.filter(({ reached }) => !reached);
+  const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');
+  if (asked.length > 0 && failed.length === 0) {
+    const text = `cannot be reached from here (${failureText(failure)}), but ${names(asked)} can`;
+    return nodeFinding(unreachableFromHere, name, text, 'run pgkeeper check on its own host too');
+  }
+  const nor = failed.length === 0 ? '' : `, nor from ${names(failed)}`;
+  return nodeFinding(
+    unreachable,
+    name,
+    `cannot be reached from here${nor}: ${failureText(failure)}`,
+    failure.kind === 'auth'
+      ? `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`
+      : `start that server, or if it has moved, correct its conninfo in pgkeeper.${kind}_info`,
+  );
+}
+
+function oneWayFinding({ from, to, problem }: Reach): Finding {
+  return about(
+    'problem',
+    from,
+    'reachability',
+    `does not reach ${to} with the conninfo registered for ${to}${problem === null ? '' : ` (${problem})`}`,
+    `on the host of ${from}: make psql work with that conninfo, as the user who runs PostgreSQL`,
+  );
+}

@@ -1,0 +1,26 @@
+/**
+ * Changes a node's replication address, after a test that every other node can stream from it. The master's
+ * worker re-points its standbys at once, so an untested address could stop replication.
+ */
+
+import { pollCluster } from '../cluster/cluster-poll.js';
+import { refusalsAt } from '../cluster/following-probe.js';
+import { call } from '../connection/call.js';
+import type { Session } from '../connection/session.js';
+import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+
+/** `session` is on the master. Returns false if nothing had to change. */
+export async function setReplicationHost(
+  session: Session,
+  node: string,
+  host: string | null,
+): Promise<boolean> {
+  const cluster = host === null ? null : await pollCluster(session);
+  const refusals = cluster === null || host === null ? [] : await refusalsAt(cluster, node, host);
+  if (refusals.length > 0)
+    throw new CommandFailure(exitCodes.refused, `not every node can stream from ${node} at ${host}`, [
+      ...refusals.map(({ from, reason }) => `${from}: ${reason}`),
+      `Check the address, the firewall, and listen_addresses and pg_hba.conf of ${node}. Its address was not changed.`,
+    ]);
+  return call(session.client, 'select pgkeeper.set_replication_host($1, $2) as done', [node, host]);
+}

@@ -1,0 +1,105 @@
+/** The commands, the dashboard and the metrics choose from the same findings. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClusterPoll } from '../../../src/cli/cluster/cluster-poll.js';
+import { nodeOf } from '../../../src/cli/cluster/cluster-poll.js';
+import { refuseMaintenance } from '../../../src/cli/commands/failover.js';
+import { addFindingMetrics } from '../../../src/cli/daemon/finding-metrics.js';
+import { diagnose, findingsFor, troublesOf } from '../../../src/cli/diagnosis/diagnose.js';
+import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
+import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
+import { switchoverLosses } from '../../../src/cli/diagnosis/moves/switchover.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { Scrape } from '../../../src/http/metrics/scrape.js';
+import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
+
+const lost = { failure: gone };
+const n2Of = (cluster: ClusterPoll) => nodeOf(cluster, 'n2') ?? assert.fail();
+
+test('a failover to a node with priority 0 needs no consent to a loss, whatever ails the other standby', () => {
+  const cluster = clusterOf({
+    n1: lost,
+    n2: { observation: { priority: 0 } },
+    n3: { state: null },
+  });
+  const outlook = outlookOf(cluster, n2Of(cluster));
+  assert.deepEqual(
+    outlook.blockers.map(({ code }) => code),
+    ['no-candidate'],
+  );
+  assert.equal(outlook.needs_acceptance, false);
+});
+
+test('a failover to a node in maintenance is refused, unless the operator insists', () => {
+  const nodes = registry.nodes.map((node) => ({ ...node, maintenance: node.name === 'n2' }));
+  const cluster = clusterOf({ n1: lost }, { nodes });
+  assert.throws(() => refuseMaintenance(cluster, 'n2', {}), /n2 is not promoted: it is in maintenance/);
+  refuseMaintenance(cluster, 'n3', {});
+  refuseMaintenance(cluster, 'n2', { despiteMaintenance: true });
+  refuseMaintenance(cluster, 'n2', { acceptDataLoss: true });
+});
+
+test("status, check and the dashboard show PostgreSQL's error for a standby that does not stream", () => {
+  const error = 'password authentication failed for user "replicator"';
+  const cluster = clusterOf({
+    n1: { observation: { replication: [] } },
+    n2: { observation: { walReceiver: null }, poll: { streamingError: error } },
+  });
+  const diagnosis = diagnose({ cluster });
+  for (const found of [
+    findingsFor('status', diagnosis),
+    findingsFor('check', diagnosis),
+    troublesOf(diagnosis),
+  ])
+    assert.equal(
+      found.find(({ code, node }) => code === 'not-streaming' && node === 'n2')?.sentence,
+      `n2 does not stream from n1: ${error}`,
+    );
+});
+
+test('the metrics have one sample for each node and topic in trouble, and none for a healthy cluster', async () => {
+  const samples = async (cluster: ClusterPoll | null) => {
+    const scrape = new Scrape('pgkeeper', {});
+    addFindingMetrics(scrape, cluster && troublesOf(diagnose({ cluster })));
+    return String((await scrape.answer()).body)
+      .split('\n')
+      .filter((line) => line.startsWith('pgkeeper'));
+  };
+  assert.deepEqual(await samples(null), ['pgkeeper_cluster_poll_ok 0']);
+  assert.deepEqual(await samples(clusterOf()), ['pgkeeper_cluster_poll_ok 1']);
+  assert.deepEqual(await samples(clusterOf({ n3: { state: null } })), [
+    'pgkeeper_cluster_poll_ok 1',
+    'pgkeeper_cluster_finding{level="problem",topic="worker",subject="n3"} 1',
+  ]);
+});
+
+/** n1 has a failover slot, and `copiedTo` have a copy of it that is ready. */
+function factsWithSlot(...copiedTo: string[]) {
+  const slot = {
+    ...{ name: 's', database: 'd', plugin: 'p', confirmed: parseLsn('0/1'), failover: true },
+    ...{ active: false, temporary: false, invalid: false, twoPhase: false, synced: true },
+  };
+  const node = (name: string) => ({
+    name,
+    managesSlots: true,
+    awaited: null,
+    poll: {
+      ...{ major: 17, inRecovery: name !== 'n1', position: parseLsn('0/1'), streams: new Map(), lacks: [] },
+      slots: name === 'n1' || copiedTo.includes(name) ? [slot] : [],
+      hasOtherCopier: false,
+    },
+  });
+  const logical = { master: node('n1'), standbys: [node('n2'), node('n3')] };
+  return { cluster: clusterOf(), logical, rules: new Map() };
+}
+
+test('explain, a switchover and a handover know of the same loss', () => {
+  const facts = factsWithSlot('n3');
+  const [loss, ...others] = switchoverLosses(facts, 'n2');
+  assert.match(loss?.sentence ?? '', /slot "s" would not survive a promotion of n2/);
+  assert.deepEqual([others, switchoverLosses(facts, 'n3')], [[], []]);
+  assert.deepEqual(findingsFor('explain', diagnose({ cluster: facts.cluster, moveFacts: facts })), [loss]);
+  assert.deepEqual(handoverTarget(facts, 'n1'), { target: 'n3' });
+  assert.deepEqual(handoverTarget(factsWithSlot(), 'n1'), { target: null, why: loss?.sentence });
+});
