@@ -350,12 +350,12 @@ export function answered(node: NodePoll | undefined): Answered | null {
   return node?.poll.kind === 'answered' ? node.poll : null;
 }
 
-export function nodeOf({ nodes }: ClusterPoll, name: string | null): NodePoll | undefined {
+export function nodeOf({ nodes }: Pick<ClusterPoll, 'nodes'>, name: string | null): NodePoll | undefined {
   return nodes.find(({ voter }) => voter.name === name);
 }
 
 /** Null if that node or witness is unknown, or does not answer. */
-export function answerOf(cluster: ClusterPoll, name: string | null): Answered | null {
+export function answerOf(cluster: Pick<ClusterPoll, 'nodes'>, name: string | null): Answered | null {
   return answered(nodeOf(cluster, name));
 }
 

@@ -20,6 +20,7 @@ import {
   answered,
   type ClusterPoll,
   type NodePoll,
+  nodeOf,
   pollCluster,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
@@ -133,7 +134,7 @@ async function confirmUnchanged(shown: Outlook, options: FailoverOptions): Promi
 }
 
 function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
-  const node = cluster.nodes.find(({ voter }) => voter.name === target);
+  const node = nodeOf(cluster, target);
   if (node === undefined || node.voter.kind === 'witness') throw unknownNode(cluster.registry, target);
   const forecast = forecastOf(cluster);
   if (forecast.master_alive && forecast.master === target)

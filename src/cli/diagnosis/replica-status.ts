@@ -1,8 +1,10 @@
 /** The state of each replica, for `status` and the dashboard. Pure. */
+
 import { streamsFrom } from '../../core/detection/suspicion.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import {
   answered,
+  answerOf,
   type ClusterPoll,
   type NodePoll,
   type ReplicaPoll,
@@ -20,9 +22,7 @@ export function replicaStatus(cluster: ClusterPoll, replica: ReplicaPoll): Repli
   const { name, conninfo } = replica.voter;
   const poll = answered(replica);
   const own = poll?.observation;
-  const master = answered(
-    cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master),
-  )?.observation;
+  const master = answerOf(cluster, cluster.registry.master)?.observation;
   const reported = workerStateOf(cluster, name);
   // These states imply a running server.
   const state = poll === null && reported?.startsWith('replica:') ? null : reported;

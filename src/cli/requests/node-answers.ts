@@ -13,7 +13,7 @@ import {
 import { parseReport, reportFileName, type SetReport } from '../../settings/cluster/report.js';
 import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
 import {
-  answered,
+  answerOf,
   type ClusterPoll,
   type NodePoll,
   pollCluster,
@@ -152,7 +152,7 @@ function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): st
   if (state === null) return 'has no running worker';
   if (!/^(master:.*|standby:(connected|ready)|maintenance)$/.test(state)) return `is in the state ${state}`;
   const { master } = cluster.registry;
-  const source = answered(cluster.nodes.find(({ voter }) => voter.name === master))?.observation;
+  const source = answerOf(cluster, master)?.observation;
   if (source === undefined || name === master) return null;
   const sender = source.replication.find((row) => row.name === name);
   if (sender === undefined) return 'does not stream from the master';

@@ -3,11 +3,12 @@
  * ends the session that holds the vote, and the worker reconnects at once. One vote is free at a time, and
  * only while the others are a majority.
  */
+
 import { neededOf } from '../../../core/lease/lease.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { isWorkerSessionSql } from '../../../postgres/client/worker-role.js';
 import {
-  answered,
+  answerOf,
   type ClusterPoll,
   heldByMaster,
   serverPollDeadlineMs,
@@ -35,7 +36,7 @@ export async function retakeVotes(
   // With two voters, the lease of a master with one vote rests on the other node being gone.
   if (voters.length < 3 || voters.length - 1 < neededOf(cluster.registry, quorumOf(cluster, master)))
     return false;
-  const pollOf = (name: string | null) => answered(cluster.nodes.find(({ voter }) => voter.name === name));
+  const pollOf = (name: string | null) => answerOf(cluster, name);
   const key = pollOf(master)?.observation.systemIdentifier;
   for (const { name, conninfo } of voters) {
     // No worker takes the vote of a server that is younger than lease_ttl.

@@ -11,7 +11,7 @@ import { installedSchema } from '../../../postgres/registry/schema-version.js';
 import { resetAwaitedSlots } from '../../../postgres/upkeep/logical-slots.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import { messageOf } from '../../../text/error-text.js';
-import { answered, pollCluster } from '../../cluster/cluster-poll.js';
+import { answered, nodeOf, pollCluster } from '../../cluster/cluster-poll.js';
 import { call } from '../../connection/call.js';
 import { type Session, withSession } from '../../connection/session.js';
 import { waitForVote } from '../../requests/vote-wait.js';
@@ -127,7 +127,7 @@ async function replicaSteps({ session, membership }: Leaving): Promise<readonly 
     const wasReplica = (await registeredReplicas(session)).some((one) => one.name === name);
     return wasReplica ? [] : null;
   }
-  const master = cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master);
+  const master = nodeOf(cluster, cluster.registry.master);
   if (master === undefined || answered(master)?.observation.inRecovery !== false)
     throw refused(`no master answers, so the replica ${name} cannot be removed from the registry`, [
       isStandby

@@ -4,6 +4,7 @@ import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import { nodeOf } from '../../cluster/cluster-poll.js';
 import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../diagnosis/cluster-status.js';
 import { diagnose, troublesOf } from '../../diagnosis/diagnose.js';
 import { shortMend } from '../../diagnosis/finding.js';
@@ -55,7 +56,7 @@ function streamOf(poll: ClusterPoll, sender: string | null): Pick<Member, 'upstr
 }
 
 function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean, isFarBehind: boolean): Member {
-  const polled = poll.nodes.find(({ voter }) => voter.name === node.name);
+  const polled = nodeOf(poll, node.name);
   const stream = streamOf(poll, polled === undefined ? null : senderOf(poll, polled));
   const reported = poll.registered.find(({ name }) => name === node.name)?.state ?? '';
   const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';

@@ -11,6 +11,7 @@ import { pauseOf } from '../../../core/model/plan.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import {
   answered,
+  answerOf,
   type ClusterPoll,
   masterOf,
   type NodePoll,
@@ -163,7 +164,7 @@ function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Electi
   const presentNodes = new Set(
     counted.filter(({ voter }) => voter.kind === 'node').map(({ voter }) => voter.name),
   );
-  const former = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
+  const former = answerOf({ nodes }, registry.master)?.observation;
   const verdict = restriction(
     registry,
     presentNodes,

@@ -1,7 +1,7 @@
 /** Detects that every possible successor of the master has priority 0, and gives the fix. Pure. */
 
 import { priorityOf } from '../../../core/model/plan.js';
-import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
+import { answerOf, type ClusterPoll } from '../../cluster/cluster-poll.js';
 import type { Advice } from '../finding.js';
 import { missingCommitsText } from './missing-commits.js';
 
@@ -11,7 +11,7 @@ import { missingCommitsText } from './missing-commits.js';
  */
 export function neverPromoted(cluster: ClusterPoll): Advice | null {
   const { registry, nodes } = cluster;
-  const pollOf = (name: string) => answered(nodes.find(({ voter }) => voter.name === name))?.observation;
+  const pollOf = (name: string) => answerOf({ nodes }, name)?.observation;
   const master = registry.master ?? '';
   // A former master that is now a standby counts like any other node.
   const others = registry.nodes.filter(

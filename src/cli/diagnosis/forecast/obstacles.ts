@@ -5,7 +5,7 @@
  */
 
 import { formatDuration } from '../../../text/duration.js';
-import { answered, type ClusterPoll, masterOf, workerStateOf } from '../../cluster/cluster-poll.js';
+import { answerOf, type ClusterPoll, masterOf, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { ConflictKind, ForeignSession } from '../../cluster/obstacle-facts.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import type { Advice } from '../finding.js';
@@ -40,7 +40,7 @@ export function obstaclesOf(cluster: ClusterPoll): readonly Obstacle[] {
 
 /** The obstacles that keep standbys from streaming from the present master. */
 export function replayObstacles(cluster: ClusterPoll): readonly Obstacle[] {
-  const master = answered(cluster.nodes.find(({ voter }) => voter.name === cluster.registry.master));
+  const master = answerOf(cluster, cluster.registry.master);
   const isStreaming = (node: string) => master?.observation.replication.some(({ name }) => name === node);
   return obstaclesOf(cluster).filter((one) => isOfReplay(one) && !isStreaming(one.node));
 }

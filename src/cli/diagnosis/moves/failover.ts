@@ -3,7 +3,7 @@
 import { formatLsn } from '../../../core/formats/lsn.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import type { ClusterPoll, NodePoll } from '../../cluster/cluster-poll.js';
-import { answered } from '../../cluster/cluster-poll.js';
+import { answered, answerOf } from '../../cluster/cluster-poll.js';
 import { durabilityOf } from '../../cluster/durability.js';
 import type { Blocker } from '../forecast/forecast.js';
 import { forecastOf } from '../forecast/forecast.js';
@@ -89,7 +89,5 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
  */
 function unfencedMaster({ registry, nodes }: ClusterPoll, isLoss: boolean): string | null {
   if (pauseOf(registry) === null || (registry.syncNeeded > 0 && !isLoss)) return null;
-  return answered(nodes.find(({ voter }) => voter.name === registry.master)) === null
-    ? registry.master
-    : null;
+  return answerOf({ nodes }, registry.master) === null ? registry.master : null;
 }

@@ -4,7 +4,7 @@ import { openRequest, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import type { SwitchoverCheck } from '../../../core/switchover/switchover-checks.js';
 import { switchoverChecks } from '../../../core/switchover/switchover-checks.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { answered, heldByMaster, workerStateOf } from '../../cluster/cluster-poll.js';
+import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { MoveFacts } from '../../cluster/move-facts.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import type { Loss } from './losses.js';
@@ -18,7 +18,7 @@ export interface Rehearsal {
 
 export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehearsal {
   const { registry } = cluster;
-  const masterNode = cluster.nodes.find(({ voter }) => voter.name === registry.master);
+  const masterNode = nodeOf(cluster, registry.master);
   const master = answered(masterNode)?.observation;
   const general = (ok: boolean, good: string, bad: string) => ({ node: null, ok, text: ok ? good : bad });
   const request = openRequest(registry);
@@ -58,7 +58,7 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
   const held = heldByMaster(cluster);
   const able: string[] = [];
   for (const name of names) {
-    const poll = answered(cluster.nodes.find(({ voter }) => voter.name === name));
+    const poll = answerOf(cluster, name);
     const found = switchoverChecks({
       registry,
       target: name,
@@ -78,7 +78,7 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
 /** Ranks as the worker does: members of the synchronous set first, then by priority, then by seqno. */
 export function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
   const rankOf = (name: string) => {
-    const node = nodes.find(({ voter }) => voter.name === name);
+    const node = nodeOf({ nodes }, name);
     const setting = answered(node)?.observation.priority ?? 0;
     return {
       inSet: Number(registry.syncMembers.includes(name)),

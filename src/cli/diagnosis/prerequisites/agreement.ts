@@ -1,4 +1,5 @@
 /** Checks the settings that must agree on all nodes, because any node may become master. Pure. */
+
 import { placeOf } from '../../../core/formats/conninfo.js';
 import type { Wish } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
@@ -9,7 +10,7 @@ import { parseConsoles } from '../../../settings/pgbouncer.js';
 import type { SettingName } from '../../../settings/settings.js';
 import { formatDuration } from '../../../text/duration.js';
 import { clusterNamesOf } from '../../cluster/cluster-name.js';
-import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
+import { answered, type ClusterPoll, nodeOf, settingsOfNode } from '../../cluster/cluster-poll.js';
 import type { ServerFacts } from '../../cluster/server-facts.js';
 import { about, type Finding } from '../finding.js';
 
@@ -116,7 +117,7 @@ export function ownWorkerFindings(
   cluster: ClusterPoll,
 ): readonly Finding[] {
   if (settings === null) return [];
-  const own = cluster.nodes.find(({ voter }) => voter.name === settings.nodeName);
+  const own = nodeOf(cluster, settings.nodeName);
   const shown = answered(own)?.workerSettings ?? null;
   if (shown === null) return [];
   const differing = shared.filter(([, textOf]) => textOf(shown) !== textOf(settings));

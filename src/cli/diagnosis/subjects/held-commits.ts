@@ -3,13 +3,7 @@
 import { mustBeRemade } from '../../../core/history/ranking.js';
 import { holdNames, isOnThisHistory } from '../../../core/model/types.js';
 import { resolveWish } from '../../../core/replication/sync-plan.js';
-import {
-  answered,
-  answeringNodes,
-  answerOf,
-  type ClusterPoll,
-  holdsCommits,
-} from '../../cluster/cluster-poll.js';
+import { answeringNodes, answerOf, type ClusterPoll, holdsCommits } from '../../cluster/cluster-poll.js';
 import { syncModeOf } from '../../cluster/durability.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Advice } from '../finding.js';
@@ -48,7 +42,7 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
 }
 
 function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
-  const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
+  const master = answerOf({ nodes }, registry.master)?.observation;
   return nodes.flatMap(({ voter, poll }) =>
     master !== undefined &&
     poll.kind === 'answered' &&

@@ -3,7 +3,7 @@
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import type { Registry } from '../../../core/model/types.js';
 import { neededForMinority, resolveWish } from '../../../core/replication/sync-plan.js';
-import { answered, type ClusterPoll, syncOf } from '../../cluster/cluster-poll.js';
+import { answerOf, type ClusterPoll, syncOf } from '../../cluster/cluster-poll.js';
 import { syncSetOf } from '../../cluster/sync-set.js';
 import { counted } from '../../terminal/output.js';
 import type { Advice } from '../finding.js';
@@ -77,7 +77,7 @@ function setNames(names: string): string {
  */
 function isLeftOff(cluster: ClusterPoll): boolean {
   const { registry, nodes } = cluster;
-  const master = answered(nodes.find(({ voter }) => voter.name === registry.master))?.observation;
+  const master = answerOf({ nodes }, registry.master)?.observation;
   const isSet = master === undefined || master.inRecovery || master.names !== '';
   return syncOf(registry) === 'off' && !isSet && nodeNames(registry).length > 1;
 }
