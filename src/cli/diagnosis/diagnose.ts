@@ -67,7 +67,9 @@ export function diagnose({ cluster, servers, reach = [], following = null, moveF
     ...registryFindings(cluster),
     ...clockFindings(cluster),
     ...(servers === undefined ? [] : comparisonFindings(cluster, servers)),
-    ...(following === null ? [] : followingFindings(following)),
+    ...(following === null
+      ? []
+      : followingFindings(following, forecast.master_alive ? forecast.master : null)),
     ...(moveFacts === undefined ? [] : logicalFindings(moveFacts.logical)),
     ...(moveFacts === undefined ? [] : lossesOf(moveFacts, forecast.would_promote)),
   ];

@@ -73,3 +73,8 @@ test('explain names a node that refuses the others, and is silent if none does',
   assert.match(output({}), /Warning: n2 refuses n3, .*it would not be promoted.*pgkeeper check/);
   assert.doesNotMatch(output(), /Warning/);
 });
+
+test('a refusal by the master is not described as a risk of its promotion', () => {
+  const [found] = followingFindings(following([{}]), 'n2');
+  assert.match(found?.sentence ?? '', /^n2 is the master, and refuses n3, which must stream from it/);
+});

@@ -401,3 +401,11 @@ test('unbounded, too few or lost slots are warnings, unless manage_slots is off'
   const slots = [{ name: 'pgkeeper_node_n3', lost: true }];
   assert.match(only(across(clusterOf(), n2({ slots }))).text, /the slot of n3 is lost here/);
 });
+
+test('a standby without a WAL receiver is reported here only if the diagnosis cannot report it', () => {
+  const topics = (given: Partial<ServerContext>) =>
+    judged({ inRecovery: true, receiver: null }, 'n2', given).filter(({ topic }) => topic === 'streaming')
+      .length;
+  const master = factsOfServer('n1');
+  assert.deepEqual([topics({ master }), topics({}), topics({ master, registered: false })], [0, 1, 1]);
+});

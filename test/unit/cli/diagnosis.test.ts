@@ -9,7 +9,7 @@ import { addFindingMetrics } from '../../../src/cli/daemon/finding-metrics.js';
 import { diagnose, findingsFor, troublesOf } from '../../../src/cli/diagnosis/diagnose.js';
 import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
-import { switchoverLosses } from '../../../src/cli/diagnosis/moves/switchover.js';
+import { rehearsalOf, switchoverLosses } from '../../../src/cli/diagnosis/moves/switchover.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { Scrape } from '../../../src/http/metrics/scrape.js';
 import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
@@ -40,7 +40,7 @@ test('a failover to a node in maintenance is refused, unless the operator insist
   refuseMaintenance(cluster, 'n2', { acceptDataLoss: true });
 });
 
-test("status, check and the dashboard show PostgreSQL's error for a standby that does not stream", () => {
+test("status, check, the dashboard and a dry run of switchover show PostgreSQL's error for a standby that does not stream", () => {
   const error = 'password authentication failed for user "replicator"';
   const cluster = clusterOf({
     n1: { observation: { replication: [] } },
@@ -56,6 +56,7 @@ test("status, check and the dashboard show PostgreSQL's error for a standby that
       found.find(({ code, node }) => code === 'not-streaming' && node === 'n2')?.sentence,
       `n2 does not stream from n1: ${error}`,
     );
+  assert.ok(rehearsalOf(cluster, 'n2').checks.some(({ ok, text }) => !ok && text.includes(error)));
 });
 
 test('the metrics have one sample for each node and topic in trouble, and none for a healthy cluster', async () => {

@@ -2,7 +2,7 @@
 
 import { openRequest, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import type { SwitchoverCheck } from '../../../core/switchover/switchover-checks.js';
-import { switchoverChecks } from '../../../core/switchover/switchover-checks.js';
+import { streamOf, switchoverChecks } from '../../../core/switchover/switchover-checks.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { MoveFacts } from '../../cluster/move-facts.js';
@@ -69,6 +69,8 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
       quorum: quorumOf(cluster, registry.master),
     });
     checks.push(...found.map((check) => ({ ...check, node: name })));
+    if (poll?.streamingError && streamOf(master, name) === undefined)
+      checks.push({ node: name, ok: false, text: `${name} cannot stream: ${poll.streamingError}` });
     if (found.every(({ ok }) => ok)) able.push(name);
   }
   const chosen = isReady ? bestOf(cluster, able) : null;

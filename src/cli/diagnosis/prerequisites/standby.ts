@@ -14,7 +14,9 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
     const mend = context.registered
       ? 'without a master, its worker re-points it as soon as one is elected'
       : `see its log; ${set}`;
-    found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
+    // With a master, subjects/streaming.ts reports a registered node, and has PostgreSQL's error.
+    if (!context.registered || context.master === undefined)
+      found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
   } else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
     found.push(
       finding(

@@ -7,7 +7,10 @@ import { about, condition, nodeFinding } from '../finding.js';
 const refusesStandbys = condition('refuses-standbys', 'problem', 'following', ['check', 'explain']);
 
 /** One finding for each server that refuses, and each reason. */
-export function followingFindings({ refusals, unverified }: Following): readonly Finding[] {
+export function followingFindings(
+  { refusals, unverified }: Following,
+  master: string | null = null,
+): readonly Finding[] {
   if (refusals.length === 0)
     return [
       about(
@@ -26,11 +29,15 @@ export function followingFindings({ refusals, unverified }: Following): readonly
   }
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
-    return first === undefined ? [] : [judgeGroup(first, group)];
+    return first === undefined ? [] : [judgeGroup(first, group, master)];
   });
 }
 
-function judgeGroup({ to, user, reason, isCertain }: Refusal, group: readonly Refusal[]): Finding {
+function judgeGroup(
+  { to, user, reason, isCertain }: Refusal,
+  group: readonly Refusal[],
+  master: string | null,
+): Finding {
   const names = group.map(({ from }) => from).join(', ');
   if (!isCertain)
     return about(
@@ -40,7 +47,10 @@ function judgeGroup({ to, user, reason, isCertain }: Refusal, group: readonly Re
       `refuses this host with the replication credentials of ${names} (user ${user}): ${reason}`,
       `run pgkeeper check on the host of ${names} too, as the user who runs PostgreSQL`,
     );
-  const text = `refuses ${names}, which would have to stream from it as ${user} if the master failed (${reason}); with synchronous replication it would not be promoted then`;
+  const text =
+    to === master
+      ? `is the master, and refuses ${names}, which must stream from it as ${user} (${reason})`
+      : `refuses ${names}, which would have to stream from it as ${user} if the master failed (${reason}); with synchronous replication it would not be promoted then`;
   return nodeFinding(refusesStandbys, to, text, fixOf(to, user, reason, group));
 }
 
