@@ -2,13 +2,15 @@
 
 import { Scrape } from '../../http/metrics/scrape.js';
 import type { Answer, NodeSource, Route } from '../../http/route.js';
+import type { ClusterPoll } from '../cluster/cluster-poll.js';
 import { diagnose, troublesOf } from '../diagnosis/diagnose.js';
 import type { Finding } from '../diagnosis/finding.js';
+import { verdictFindings } from '../diagnosis/subjects/failover.js';
 import type { ClusterSnapshot } from './cluster-snapshot.js';
 
 export function findingMetricsRoute(source: NodeSource, snapshot: ClusterSnapshot): Route {
   const troubles = snapshot.shaped((latest) => ({
-    found: latest.kind === 'none' ? null : troublesOf(diagnose({ cluster: latest.cluster })),
+    found: latest.kind === 'none' ? null : measuredFindings(latest.cluster),
   }));
   const answer = async (): Promise<Answer> => {
     const { found } = await troubles();
@@ -20,6 +22,13 @@ export function findingMetricsRoute(source: NodeSource, snapshot: ClusterSnapsho
     return scrape.answer();
   };
   return { isOpen: false, answer };
+}
+
+/** The dashboard's warnings, and a blocked failover, which it shows in a panel of its own. */
+export function measuredFindings(cluster: ClusterPoll): readonly Finding[] {
+  const diagnosis = diagnose({ cluster });
+  const verdict = verdictFindings(diagnosis.forecast, diagnosis.findings);
+  return [...troublesOf(diagnosis), ...verdict.filter(({ level }) => level === 'problem')];
 }
 
 /** `found` is null if no server could be polled. */

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import type { ClusterPoll } from '../../../src/cli/cluster/cluster-poll.js';
 import { nodeOf } from '../../../src/cli/cluster/cluster-poll.js';
 import { refuseMaintenance } from '../../../src/cli/commands/failover.js';
-import { addFindingMetrics } from '../../../src/cli/daemon/finding-metrics.js';
+import { addFindingMetrics, measuredFindings } from '../../../src/cli/daemon/finding-metrics.js';
 import { diagnose, findingsFor, troublesOf } from '../../../src/cli/diagnosis/diagnose.js';
 import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
@@ -62,7 +62,7 @@ test("status, check, the dashboard and a dry run of switchover show PostgreSQL's
 test('the metrics have one sample for each node and topic in trouble, and none for a healthy cluster', async () => {
   const samples = async (cluster: ClusterPoll | null) => {
     const scrape = new Scrape('pgkeeper', {});
-    addFindingMetrics(scrape, cluster && troublesOf(diagnose({ cluster })));
+    addFindingMetrics(scrape, cluster && measuredFindings(cluster));
     return String((await scrape.answer()).body)
       .split('\n')
       .filter((line) => line.startsWith('pgkeeper'));
@@ -73,6 +73,10 @@ test('the metrics have one sample for each node and topic in trouble, and none f
     'pgkeeper_cluster_poll_ok 1',
     'pgkeeper_cluster_finding{level="problem",topic="worker",subject="n3"} 1',
   ]);
+  const blocked = 'pgkeeper_cluster_finding{level="problem",topic="failover",subject=""} 1';
+  const noCandidate = { observation: { priority: 0 } };
+  for (const cluster of [clusterOf({ n3: lost }), clusterOf({ n2: noCandidate, n3: noCandidate })])
+    assert.equal((await samples(cluster)).filter((line) => line === blocked).length, 1);
 });
 
 /** n1 has a failover slot, and `copiedTo` have a copy of it that is ready. */
