@@ -51,8 +51,6 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   const node = standbyNamed(cluster, target);
   const outlook = outlookOf(cluster, node);
   if (options.json !== true) for (const line of linesOf(outlook)) say(line);
-  if (options.dryRun === true && isInMaintenance(cluster.registry, target))
-    say(`${target} is in maintenance, so its promotion needs --despite-maintenance.`);
   if (options.dryRun === true) {
     if (options.json === true) printJson(failoverJson(outlook));
     return exitCodes.done;

@@ -35,6 +35,8 @@ test('a failover to a node in maintenance is refused, unless the operator insist
   const nodes = registry.nodes.map((node) => ({ ...node, maintenance: node.name === 'n2' }));
   const cluster = clusterOf({ n1: lost }, { nodes });
   assert.throws(() => refuseMaintenance(cluster, 'n2', {}), /n2 is not promoted: it is in maintenance/);
+  const { blockers, needs_acceptance: needsAcceptance } = outlookOf(cluster, n2Of(cluster));
+  assert.deepEqual([blockers.map(({ code }) => code), needsAcceptance], [['maintenance'], false]);
   refuseMaintenance(cluster, 'n3', {});
   refuseMaintenance(cluster, 'n2', { despiteMaintenance: true });
   refuseMaintenance(cluster, 'n2', { acceptDataLoss: true });

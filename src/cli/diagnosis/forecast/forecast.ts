@@ -33,7 +33,14 @@ import { wayOutOf } from './way-out.js';
 
 /** A reason why no node would be promoted. */
 export interface Blocker {
-  readonly code: 'obstacle' | 'no-candidate' | 'paused' | 'no-majority' | 'missing-commits' | 'lagging';
+  readonly code:
+    | 'obstacle'
+    | 'no-candidate'
+    | 'paused'
+    | 'no-majority'
+    | 'missing-commits'
+    | 'lagging'
+    | 'maintenance';
   readonly text: string;
 }
 

@@ -1,7 +1,7 @@
 /** What blocks a failover by the operator, and what it could lose. Pure. */
 
 import { formatLsn } from '../../../core/formats/lsn.js';
-import { pauseOf } from '../../../core/model/plan.js';
+import { isInMaintenance, pauseOf } from '../../../core/model/plan.js';
 import type { ClusterPoll, NodePoll } from '../../cluster/cluster-poll.js';
 import { answered, answerOf } from '../../cluster/cluster-poll.js';
 import { durabilityOf } from '../../cluster/durability.js';
@@ -72,6 +72,7 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
     blockers: [
       ...obstacles.map(({ text }): Blocker => ({ code: 'obstacle', text })),
       ...forecast.blockers.filter(({ code }) => code !== 'obstacle'),
+      ...maintenanceBlockers(cluster, node.voter.name),
     ],
     obstacles,
     lacks_commits: lacksCommits,
@@ -80,6 +81,11 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
     commits_wait: losesSync && durabilityOf(cluster, node.voter.name)?.syncMode === 'strict',
     needs_acceptance: isLoss || unfenced !== null,
   };
+}
+
+function maintenanceBlockers({ registry }: ClusterPoll, target: string): readonly Blocker[] {
+  const text = `${target} is in maintenance, so its promotion needs --despite-maintenance`;
+  return isInMaintenance(registry, target) ? [{ code: 'maintenance', text }] : [];
 }
 
 /**
