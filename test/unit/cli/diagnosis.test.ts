@@ -110,3 +110,10 @@ test('explain, a switchover and a handover know of the same loss', () => {
   assert.deepEqual(handoverTarget(facts, 'n1'), { target: 'n3' });
   assert.deepEqual(handoverTarget(factsWithSlot(), 'n1'), { target: null, why: loss?.sentence });
 });
+
+test('the advice on priority 0 claims nothing about silent nodes, and starts no server that runs', () => {
+  const cluster = clusterOf({ n1: { observation: { inRecovery: true, priority: 0 } }, n2: lost, n3: lost });
+  const found = diagnose({ cluster }).findings.find(({ code }) => code === 'no-candidate');
+  assert.match(found?.text ?? '', /every standby that answers has priority 0/);
+  assert.match(found?.mend ?? '', /^pgkeeper failover n1 /);
+});

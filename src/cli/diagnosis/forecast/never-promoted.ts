@@ -29,11 +29,13 @@ export function neverPromoted(cluster: ClusterPoll): Advice | null {
     return null;
   const isAlive = pollOf(master)?.inRecovery === false;
   const missing = missingCommitsText(cluster, first.name);
+  const restart = pollOf(master) === undefined ? `start ${master} again; if it is lost, ` : '';
   const advice = isAlive
     ? `allow one with: pgkeeper priority ${first.name} 100`
-    : `start ${master} again; if it is lost, pgkeeper failover ${first.name} promotes that node despite its priority`;
+    : `${restart}pgkeeper failover ${first.name} promotes that node despite its priority`;
+  const standbys = priorities.length < others.length ? 'every standby that answers' : 'every standby';
   return {
-    text: 'no node may be promoted: every standby has priority 0',
+    text: `no node may be promoted: ${standbys} has priority 0`,
     mend: missing === null ? advice : `${advice} (${missing})`,
   };
 }
