@@ -72,9 +72,6 @@ export async function waitUntil(
     ]);
 }
 
-/** The step after which the registry and its events are gone. */
-export const removeRegistry = 'remove the registry';
-
 interface Leaving {
   readonly session: Session;
   readonly membership: Membership;
@@ -177,7 +174,7 @@ function masterSteps(leaving: Leaving, hasRegistry: boolean): readonly Step[] {
   };
   const isFromSetup = settingsInBlock(directory.configFile) !== null;
   return [
-    ...(hasRegistry ? [{ text: removeRegistry, run: dropRegistry }] : []),
+    ...(hasRegistry ? [{ text: 'remove the registry', run: dropRegistry, removesRegistry: true }] : []),
     {
       text: 'wait until the worker has released the server',
       run: () => waitUntil('a majority has seen that the registry is gone', timeoutMs, isReleased),

@@ -7,6 +7,8 @@ import { say } from '../../terminal/output.js';
 export interface Step {
   readonly text: string;
   readonly run: () => void | Promise<void>;
+  /** After this step, the registry and its events are gone. */
+  readonly removesRegistry?: boolean;
 }
 
 export function showPlan(title: string, steps: readonly Step[], notes: readonly string[] = []): void {

@@ -24,14 +24,7 @@ import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js'
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { removeGateFromFiles } from './gate-setting.js';
-import {
-  leavingSteps,
-  type Membership,
-  readMembership,
-  removeRegistry,
-  resetReplication,
-  waitUntil,
-} from './leaving.js';
+import { leavingSteps, type Membership, readMembership, resetReplication, waitUntil } from './leaving.js';
 import { directoryAt, hbaFileOf, isRunning } from './local-server.js';
 import { editFile, withoutBlock } from './marked-block.js';
 import { isRoot, ownerFor } from './owner.js';
@@ -80,7 +73,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
   return withRegistrySession(directory, login, async (session) => {
     const membership = await readMembership(session);
     const leaving = await leavingSteps({ session, membership, owner, directory, timeoutMs });
-    const saved = leaving.some(({ text }) => text === removeRegistry)
+    const saved = leaving.some(({ removesRegistry }) => removesRegistry)
       ? savedRegistryIn(directory.path)
       : null;
     const leftovers = saved === null ? [] : await witnessLeftovers(session.client);
