@@ -1,4 +1,5 @@
 /** Polls one server on an open session: its role, the workers' sessions on it, and its settings. */
+
 import type pg from 'pg';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
@@ -10,6 +11,7 @@ import {
   durabilityIn,
   durabilityNoticeSql,
 } from '../../postgres/reports/durability-notice.js';
+import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import {
   type Neighbours,
@@ -72,7 +74,8 @@ export interface Answered {
   readonly hostNotices?: readonly string[];
   /**
    * Why this standby does not stream, as its worker reports it: one line, without passwords or control characters.
-   * Null if it streams, without a worker, with one of an older release, and until the worker has found an error.
+   * Null without a worker, with one of an older release, and until the worker has found an error. The worker
+   * withdraws it a few seconds after the stream is back.
    */
   readonly streamingError?: string | null;
   /** The settings whose new values need a restart of the server. */
@@ -89,6 +92,7 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice,
+  ${streamingErrorSql} as streaming_error,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
@@ -120,6 +124,7 @@ interface DetailsRow {
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
   readonly durability_notice: string | null;
+  readonly streaming_error: string | null;
   readonly pending_restart: readonly string[];
   readonly has_logical_slots: boolean;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
@@ -210,6 +215,7 @@ async function readDetails(
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
     durability: durabilityIn(details.durability_notice),
+    streamingError: streamingErrorIn(details.streaming_error),
     pendingRestart: details.pending_restart,
     hasLogicalSlots: details.has_logical_slots,
     diskNotices: details.disk_notices ?? [],

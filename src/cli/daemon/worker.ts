@@ -2,6 +2,7 @@
  * `pgkeeper worker`: wires the settings, the core and the adapters together, and handles signals. It contains
  * none of the worker's decisions.
  */
+
 import { setFlagsFromString } from 'node:v8';
 import { slotNameOf } from '../../core/formats/slot-names.js';
 import type { Note } from '../../core/model/reasons.js';
@@ -42,6 +43,7 @@ import { RestartService } from './restart-service.js';
 import { RoleHook } from './role-hook.js';
 import { shownSettings } from './shown-settings.js';
 import { finishClusterStart, whileStopped } from './stopped-node.js';
+import { StreamingWatch } from './streaming-watch.js';
 import { handOver } from './switchover-at-stop.js';
 import { beforeUnitStop } from './unit-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
@@ -105,6 +107,7 @@ class Daemon {
   readonly #host: Host;
   readonly #service: ServiceManager;
   readonly #hostWatch: HostWatch;
+  readonly #streamingWatch: StreamingWatch;
   readonly #upkeep: WorkerUpkeep;
   readonly #http: HttpService;
   readonly #roleHook: RoleHook;
@@ -156,6 +159,12 @@ class Daemon {
       dataDirectory: settings.dataDirectory ?? '',
       otherConninfos: () =>
         host.control.nodes().flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo])),
+    });
+    this.#streamingWatch = new StreamingWatch({
+      view: () => this.#worker.view(),
+      ownConninfo,
+      dataDirectory: settings.dataDirectory ?? '',
+      warn: (message) => this.#logger.warn(message),
     });
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
@@ -351,6 +360,7 @@ class Daemon {
         this.#upkeep.stop();
         this.#durabilityNotice.stop();
         this.#hostWatch.stop();
+        this.#streamingWatch.stop();
         this.#http.configure(null);
         this.#diskProbe?.stop();
         const goesOn = outcome === 'cluster-stops';
@@ -384,6 +394,7 @@ class Daemon {
       this.#worker.start();
       this.#upkeep.start();
       this.#durabilityNotice.start();
+      this.#streamingWatch.start();
       this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
       void this.#hostWatch.start();
@@ -416,6 +427,7 @@ class Daemon {
   #show(view: WorkerView): void {
     const { state, nodes, hasRole } = view;
     this.#upkeep.show(view);
+    if (view.masterLeaves || state === 'standby:electing') this.#streamingWatch.interrupt();
     this.#shownState = hasRole ? state : '';
     const wasServing = this.#isServing;
     this.#isServing = hasRole && nodes > 0 && !['unreachable', 'fenced', 'rejoining'].includes(state);

@@ -91,7 +91,7 @@ export const reasons = {
     'postponing the rejoin: without this node only {staying} of {voters} voters would remain, {needed} needed',
   'rejoin-started': 'rejoining as standby of {master}: {why} ({mode})',
   'not-streaming':
-    'this standby has not streamed from {master} for {forMs} ms; see its server log (possible causes: WAL removed on the master, authentication, network)',
+    'this standby has not streamed from {master} for {forMs} ms; pgkeeper status shows the error if this worker finds one, and the server log has it',
   rejoined: 'this server rejoined as a standby after {tookMs} ms: {detail}',
   'wal-set-aside':
     'only this server had the WAL from {from} to {to} ({commits} commits); it is saved in {folder}',

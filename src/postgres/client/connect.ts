@@ -65,7 +65,14 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
     password,
     application_name: options.applicationName,
     connectionTimeoutMillis: Math.max(1, Math.round(startupTimeoutMs)),
-    stream: () => new ServerStream({ keywords, target, encryption, acceptTimeoutMs }) as unknown as Duplex,
+    stream: () =>
+      new ServerStream({
+        keywords,
+        target,
+        encryption,
+        acceptTimeoutMs,
+        readsWal: replication === true,
+      }) as unknown as Duplex,
     // The stream does the TLS. Without these two, `pg` would read PGSSLMODE and PGSSLNEGOTIATION.
     ssl: false,
     sslnegotiation: 'postgres' as const,

@@ -15,12 +15,19 @@ const rowOverheadBytes = 200;
 
 const startupTypes = 'REN';
 const sessionTypes = '123ACDEIKNSTZnst';
+/** CopyBothResponse, CopyData and CopyDone. */
+const walTypes = 'Wdc';
 
 export class MessageReader {
   #chunks: Buffer[] = [];
   #buffered = 0;
   #isFirst = true;
   #answerBytes = 0;
+  readonly #sessionTypes: string;
+
+  constructor(readsWal = false) {
+    this.#sessionTypes = sessionTypes + (readsWal ? walTypes : '');
+  }
 
   add(chunk: Buffer): void {
     this.#chunks.push(chunk);
@@ -33,7 +40,7 @@ export class MessageReader {
     const start = this.#joined(headerBytes);
     const type = start.toString('latin1', 0, 1);
     const length = start.readUInt32BE(1) + 1;
-    if (!(isAuthenticated ? sessionTypes : startupTypes).includes(type))
+    if (!(isAuthenticated ? this.#sessionTypes : startupTypes).includes(type))
       throw protocolError(`a message of type ${JSON.stringify(type)}`);
     if (length < headerBytes || length > (isAuthenticated ? mostMessageBytes : mostStartupBytes))
       throw (this.#isFirst ? forkFailure(start) : null) ?? protocolError(`a message of ${length} bytes`);

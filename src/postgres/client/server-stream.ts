@@ -26,6 +26,8 @@ export interface StreamPlan {
   readonly encryption: Encryption;
   /** How long the other host may take to accept the connection. Null leaves that to the client's timeout. */
   readonly acceptTimeoutMs: number | null;
+  /** A physical replication connection, on which the server may stream WAL. */
+  readonly readsWal: boolean;
 }
 
 const sslRequest = Buffer.from('0000000804d2162f', 'hex');
@@ -35,7 +37,7 @@ export class ServerStream extends EventEmitter {
   /** The server agreed to TLS, whether or not the handshake then succeeded. */
   triedTls = false;
   readonly #plan: StreamPlan;
-  readonly #reader = new MessageReader();
+  readonly #reader: MessageReader;
   readonly #authentication: Authentication;
   #socket = new Socket();
   #isHandshaking = false;
@@ -44,6 +46,7 @@ export class ServerStream extends EventEmitter {
   constructor(plan: StreamPlan) {
     super();
     this.#plan = plan;
+    this.#reader = new MessageReader(plan.readsWal);
     this.#authentication = new Authentication(plan.keywords);
     this.#watch(this.#socket);
   }

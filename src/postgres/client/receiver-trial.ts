@@ -1,0 +1,156 @@
+/**
+ * Finds out why a standby does not stream, by making the requests of its WAL receiver. PostgreSQL keeps that
+ * error only in the server log, whose place, format and language vary.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type pg from 'pg';
+import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { formatLsn, type Lsn, parseLsn } from '../../core/formats/lsn.js';
+import { parseHistory } from '../../core/formats/timeline-history.js';
+import { discardClient, openClient, queryWithDeadline } from './connect.js';
+import { resolveKeywords, targetIn } from './connection-parameters.js';
+import { ConninfoError, classifyFailure } from './failure.js';
+
+export interface Receiver {
+  readonly conninfo: string;
+  /** Empty without a slot. */
+  readonly slot: string;
+  /** Null if it is not known, or if the standby needs no WAL yet. Then only the login is tried. */
+  readonly wanted: WantedWal | null;
+}
+
+interface WantedWal {
+  readonly systemIdentifier: string;
+  /** The end of the standby's WAL. It decides the timeline. */
+  readonly position: Lsn;
+  /** The beginning of that segment, where a WAL receiver starts. */
+  readonly from: Lsn;
+}
+
+export interface TrialOptions {
+  /** The home of the server's user, if this process runs as another user. */
+  readonly home?: string | undefined;
+  /** Ends the trial. Its result then means nothing. */
+  readonly signal?: AbortSignal;
+}
+
+const deadlineMs = 3000;
+/** If the network fails during a trial, the WAL sender releases the slot after this time. */
+const senderOptions = '-c wal_sender_timeout=2s';
+const unfit = 'pgkeeper cannot connect with this primary_conninfo; the log of the standby has the error';
+
+/** A standby starts its WAL receiver only when it has replayed the WAL that it has. */
+const receiverSql = `select current_setting('primary_conninfo') as conninfo, current_setting('primary_slot_name') as slot,
+    c.system_identifier::text as identifier, i.bytes_per_wal_segment as segment_bytes,
+    greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())::text as position,
+    exists (select from pg_stat_activity where backend_type = 'startup'
+      and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')) as waits
+  from pg_control_system() c, pg_control_init() i where pg_is_in_recovery()`;
+
+interface ReceiverRow {
+  readonly conninfo: string;
+  readonly slot: string;
+  readonly identifier: string;
+  readonly segment_bytes: number;
+  readonly position: string;
+  readonly waits: boolean;
+}
+
+/** What the WAL receiver of this server would ask for. Null if the server is not a standby. */
+export async function readReceiver(client: pg.Client): Promise<Receiver | null> {
+  const [row] = (await queryWithDeadline(client, receiverSql, [], deadlineMs)).rows as ReceiverRow[];
+  if (row === undefined) return null;
+  const position = parseLsn(row.position);
+  const from = (position - (position % BigInt(row.segment_bytes))) as Lsn;
+  const wanted = row.waits ? { systemIdentifier: row.identifier, position, from } : null;
+  return { conninfo: row.conninfo, slot: row.slot, wanted };
+}
+
+/** Returns the error without passwords, or null if the upstream server would send WAL. Never rejects. */
+export async function tryReceiver(receiver: Receiver, options: TrialOptions = {}): Promise<string | null> {
+  if (receiver.conninfo === '') return 'primary_conninfo is empty';
+  let place = '';
+  try {
+    const conninfo = trialConninfo(receiver.conninfo, options.home);
+    const { host, port, database } = targetIn(resolveKeywords(conninfo));
+    // In a URI, an unencoded @ or / moves parts of the password into these fields.
+    if (isUri(receiver.conninfo) && /.@/.test(`${host} ${database}`)) return unfit;
+    place = `${host}:${port}`;
+    const problem = await ask(conninfo, receiver, options.signal);
+    return problem === null ? null : `${place}: ${problem}`;
+  } catch (error) {
+    // The message about an invalid conninfo may quote a part of its password.
+    return place === '' || error instanceof ConninfoError
+      ? unfit
+      : `${place}: ${classifyFailure(error).message}`;
+  }
+}
+
+const filesInHome: Readonly<Record<string, string>> = {
+  passfile: '.pgpass',
+  sslcert: '.postgresql/postgresql.crt',
+  sslkey: '.postgresql/postgresql.key',
+  sslrootcert: '.postgresql/root.crt',
+};
+
+function trialConninfo(conninfo: string, home: string | undefined): string {
+  const keywords = resolveKeywords(conninfo);
+  const files = Object.entries(home === undefined ? {} : filesInHome)
+    .map(([keyword, file]) => [keyword, join(home ?? '', file)] as const)
+    .filter(
+      ([keyword, path]) => !keywordOf(conninfo, keyword) && (keyword === 'passfile' || existsSync(path)),
+    );
+  return withKeywords(conninfo, {
+    ...Object.fromEntries(files),
+    options: `${keywords.get('options') ?? ''} ${senderOptions}`,
+    sslkeylogfile: null,
+  });
+}
+
+/** The session has a name of its own and reports no position, so no commit and no election counts it. */
+async function ask(
+  conninfo: string,
+  { slot, wanted }: Receiver,
+  signal?: AbortSignal,
+): Promise<string | null> {
+  const client = await openClient(conninfo, {
+    applicationName: 'pgkeeper trial',
+    connectTimeoutMs: deadlineMs,
+    replication: true,
+    ownPasswordOnly: true,
+  });
+  const end = (): void => discardClient(client);
+  signal?.addEventListener('abort', end);
+  try {
+    if (wanted === null || signal?.aborted === true) return null;
+    const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], deadlineMs);
+    const { systemid, timeline } = rows[0] as { readonly systemid: string; readonly timeline: unknown };
+    if (systemid !== wanted.systemIdentifier)
+      return `its system identifier is ${systemid}, but that of the standby is ${wanted.systemIdentifier}`;
+    const by = slot === '' ? '' : `SLOT ${client.escapeIdentifier(slot)} `;
+    const on = await timelineAt(client, Number(timeline), wanted.position);
+    // The error about a removed segment comes in place of the first data.
+    await Promise.race([
+      new Promise((resolve) => client.connection.once('copyData', resolve)),
+      queryWithDeadline(
+        client,
+        `START_REPLICATION ${by}${formatLsn(wanted.from)} TIMELINE ${on}`,
+        [],
+        deadlineMs,
+      ),
+    ]);
+    return null;
+  } finally {
+    signal?.removeEventListener('abort', end);
+    end();
+  }
+}
+
+/** The timeline that holds `position` in the history of the server, whose own timeline is `newest`. */
+async function timelineAt(client: pg.Client, newest: number, position: Lsn): Promise<number> {
+  if (newest === 1) return newest;
+  const { rows } = await queryWithDeadline(client, `TIMELINE_HISTORY ${newest}`, [], deadlineMs);
+  const past = parseHistory(String((rows[0] as { readonly content: unknown }).content));
+  return past.find(({ end }) => position < end)?.timeline ?? newest;
+}
