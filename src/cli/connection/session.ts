@@ -1,4 +1,5 @@
 /** Opens a command's session, with libpq's rules for multiple hosts. Explains failures and gives advice. */
+
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost, listOf, replicationProblem } from '../../core/formats/conninfo-rules.js';
@@ -10,6 +11,7 @@ import {
   type Failure,
   type FailureKind,
 } from '../../postgres/client/failure.js';
+import { oneLine } from '../../text/one-line.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { failureText } from './failure-text.js';
 import { ownCall, ownerHint } from './server-owner.js';
@@ -65,8 +67,7 @@ export function answerBoundMs(until: number): number {
 const advice: Partial<Record<FailureKind, string>> = {
   refused: 'Is the server running there, and does it listen on that address (listen_addresses)?',
   timeout: 'The host may be down, or a firewall may drop the packets; connect_timeout sets how long to wait.',
-  unreachable: 'Is the host name right, and is there a route to it?',
-  auth: 'Check the user, pg_hba.conf and the password, which is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600). -W prompts for it.',
+  auth: 'A password is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600). -W prompts for it.',
   'missing-database': 'Use -d to name the database that holds the registry.',
   'starting-up': 'The server is starting up or shutting down; try again in a moment.',
   protocol: 'Is that the port of a PostgreSQL server?',
@@ -104,7 +105,7 @@ export function unreachable(
   const hint = rootsHint(conninfo, failure, dataDirectory) ?? advice[failure.kind];
   return new ConnectionFailure(
     failure.kind,
-    `cannot connect to ${describeTarget(conninfo)}: ${failureText(failure)}`,
+    `cannot connect to ${describeTarget(conninfo)}: ${oneLine(failureText(failure))}`,
     hint === undefined ? [] : [hint],
   );
 }

@@ -155,7 +155,8 @@ function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): st
   const source = answerOf(cluster, master)?.observation;
   if (source === undefined || name === master) return null;
   const sender = source.replication.find((row) => row.name === name);
-  if (sender === undefined) return 'does not stream from the master';
+  const error = answerOf(cluster, name)?.streamingError;
+  if (sender === undefined) return `does not stream from the master${error ? ` (${error})` : ''}`;
   // The change may be the one that ends the wait, so the standby that causes it must not hold the change up.
   const isAwaited = sawStrictWait && !hasFlushed(sender, source.received);
   return isAwaited ? 'has not received all WAL of the master' : null;

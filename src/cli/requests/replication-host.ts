@@ -3,6 +3,7 @@
  * worker re-points its standbys at once, so an untested address could stop replication.
  */
 
+import { oneLine } from '../../text/one-line.js';
 import { pollCluster } from '../cluster/cluster-poll.js';
 import { refusalsAt } from '../cluster/following-probe.js';
 import { call } from '../connection/call.js';
@@ -19,8 +20,8 @@ export async function setReplicationHost(
   const refusals = cluster === null || host === null ? [] : await refusalsAt(cluster, node, host);
   if (refusals.length > 0)
     throw new CommandFailure(exitCodes.refused, `not every node can stream from ${node} at ${host}`, [
-      ...refusals.map(({ from, reason }) => `${from}: ${reason}`),
-      `Check the address, the firewall, and listen_addresses and pg_hba.conf of ${node}. Its address was not changed.`,
+      ...refusals.map(({ from, reason }) => `${from}: ${oneLine(reason)}`),
+      `The address of ${node} was not changed.`,
     ]);
   return call(session.client, 'select pgkeeper.set_replication_host($1, $2) as done', [node, host]);
 }

@@ -1,10 +1,12 @@
 /** Examines the source server for anything that would break the copy or the standby. */
+
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { sizeOf } from '../../process/copy/copy-source.js';
 import { standbyLimits } from '../../process/standby-limits.js';
+import { oneLine } from '../../text/one-line.js';
 import { withOwnPassword } from '../connection/connection-options.js';
 import { failureText } from '../connection/failure-text.js';
 import { connectTimeoutMs, type Session } from '../connection/session.js';
@@ -206,9 +208,13 @@ export async function identify(conninfo: string, user: string): Promise<string> 
     );
   } catch (error) {
     const { host, port } = targetOf(conninfo);
+    const reason = oneLine(failureText(classifyFailure(error)));
     throw refused(
-      `${host}:${port} refuses a replication connection as "${user}": ${failureText(classifyFailure(error))}`,
-      [`pg_hba.conf there needs a line like: host replication ${user} THIS_HOST/32 md5`],
+      `${host}:${port} refuses a replication connection as "${user}": ${reason}`,
+      // The file's name is the same in every language.
+      reason.includes('pg_hba.conf')
+        ? [`pg_hba.conf there needs a line like: host replication ${user} THIS_HOST/32 md5`]
+        : [],
     );
   }
 }

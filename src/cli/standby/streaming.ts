@@ -20,13 +20,16 @@ export interface Streaming extends Patience {
   readonly name: string;
   /** Returns null while the standby does not stream. */
   readonly poll: () => Promise<Stream | null>;
+  /** A sentence that says why it does not stream. */
+  readonly cause: () => Promise<string>;
 }
 
-export async function untilStreaming({ name, poll, ...patience }: Streaming): Promise<Stream> {
+export async function untilStreaming({ name, poll, cause, ...patience }: Streaming): Promise<Stream> {
   const stream = await whileItGetsOn(patience, pollMs, poll);
   if (stream !== null) return stream;
   throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream; it was not registered`, [
-    'Its server log says why; then register it with pgkeeper add-node.',
+    await cause(),
+    'When it streams, register it with pgkeeper add-node.',
   ]);
 }
 

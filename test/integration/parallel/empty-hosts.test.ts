@@ -126,7 +126,7 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
       '5433',
     );
     assert.equal(code, 4, err);
-    assert.match(err, /n1 cannot connect to this host at 127\.0\.0\.1:5433/);
+    assert.match(err, /n1 cannot connect to this host at 127\.0\.0\.1:5433: .*Connection refused/);
     assert.throws(() => n2.text('PG_VERSION'), /ENOENT/);
   });
 

@@ -4,12 +4,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import pg from 'pg';
-import { pollCluster } from '../../../src/cli/cluster/cluster-poll.js';
-import { localCause, reportedCause, unknownCause } from '../../../src/cli/cluster/why-not-streaming.js';
+import { answerOf, pollCluster } from '../../../src/cli/cluster/cluster-poll.js';
+import { localCause } from '../../../src/cli/cluster/why-not-streaming.js';
 import { withSession } from '../../../src/cli/connection/session.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
-import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, isStreaming, registryOf, stepsOn } from '../../support/failover-cluster.js';
@@ -55,7 +54,8 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
 
   async function cause(): Promise<string> {
     const cluster = await withSession(master.server.conninfo(), (session) => pollCluster(session));
-    return reportedCause(cluster ?? assert.fail('no cluster'), standby.name);
+    const poll = answerOf(cluster ?? assert.fail('no cluster'), standby.name) ?? assert.fail('no answer');
+    return poll.streamingError ?? '';
   }
 
   async function untilReported(error: RegExp): Promise<void> {
@@ -67,12 +67,10 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
   step('a wrong password, which is shown nowhere', async () => {
     await connectWith({ user: 'guarded', password: 'wrong-secret' });
     await untilReported(/password authentication failed for user \\?"guarded/);
-    const refused = await command('switchover', standby.name, '--dry-run');
-    assert.match(refused.out, /n3 does not stream from n1: .*password authentication failed/);
-    const failed = await command('switchover', standby.name);
-    assert.match(failed.err, /n3 does not stream: .*password authentication failed/);
-    const shown = [await cause(), standby.worker.log(), refused.out, failed.err];
-    assert.doesNotMatch(shown.join(), /wrong-secret/);
+    const refused = await command('restart', standby.name, '--dry-run');
+    const printed = refused.out + refused.err;
+    assert.match(printed, /n3 does not stream from n1: .*password authentication failed/);
+    assert.doesNotMatch([await cause(), standby.worker.log(), printed].join(), /wrong-secret/);
   });
 
   step('a missing line in pg_hba.conf', async () => {
@@ -89,7 +87,7 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
   step('the error and its session go when the standby streams', async () => {
     await set(standby, 'primary_slot_name', '');
     await until('it streams', () => isStreaming(standby));
-    await until('the error is withdrawn', async () => (await cause()) === unknownCause(standby.name));
+    await until('the error is withdrawn', async () => (await cause()) === '');
     const sql = `select from pg_stat_activity where application_name ~ '^pgkeeper (trial|streaming error)'`;
     for (const { server } of [master, standby])
       await until('no session is left', async () => (await server.query(sql)).length === 0);
@@ -97,15 +95,11 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
     assert.match(local, /^The error is not known\. See the log of the server, \//);
   });
 
-  // In maintenance, the worker neither re-points nor copies its server.
-  step('an address at which nothing listens', async () => {
-    assert.equal((await command('maintenance', standby.name, 'on')).code, 0);
-    const port = String(await freePort('127.0.0.1'));
-    await connectWith({ port });
-    await untilReported(new RegExp(`ECONNREFUSED 127.0.0.1:${port}`));
-  });
-
   step('removed WAL', async () => {
+    // In maintenance, the worker does not copy its server.
+    assert.equal((await command('maintenance', standby.name, 'on')).code, 0);
+    await connectWith({ user: 'barred' });
+    await until('the stream has ended', async () => !(await isStreaming(standby)));
     await set(master, 'wal_keep_size', '0');
     for (let i = 0; i < 3; i++) {
       await master.server.query(`select pg_logical_emit_message(true, 'test', 'x'), pg_switch_wal()`);
@@ -118,7 +112,7 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
 
   step('without a worker the error is not known, and no election took place', async () => {
     await standby.worker.stop();
-    await until('the error is gone', async () => /not known.*PostgreSQL log of n3/.test(await cause()));
+    await until('the error is gone', async () => (await cause()) === '');
     assert.equal((await registryOf(master)).epoch, epoch);
     await three.assertNothingLost(master);
   });

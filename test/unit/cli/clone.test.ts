@@ -21,11 +21,15 @@ test('clone waits for a standby only while it makes progress', async () => {
     name: 'n3',
     poll: async () => (waitedMs() > 3 * timeoutMs ? stream : null),
     progress: () => `startup recovering ${Math.floor(waitedMs())}`,
+    cause: () => assert.fail('it streams'),
     timeoutMs,
   });
   assert.equal(found, stream);
   const stuck = { name: 'n3', poll: async () => null, progress: () => 'startup waiting', timeoutMs };
-  await assert.rejects(untilStreaming(stuck), /n3 runs, but does not stream/);
+  await assert.rejects(untilStreaming({ ...stuck, cause: async () => 'No slot.' }), {
+    message: /n3 runs, but does not stream/,
+    hints: ['No slot.', 'When it streams, register it with pgkeeper add-node.'],
+  });
 });
 
 const connections: Limit = { name: 'max_connections', value: 300, initial: 100, copied: false };

@@ -48,6 +48,8 @@ test('a stopped unit is known from the other nodes', () => {
 test('a standby with a replaced program is restarted even if it does not stream', () => {
   const n1 = { observation: { replication: [] } };
   assert.equal(restartProblem(clusterOf({ n1 }), 'n2'), 'n2 does not stream from n1');
+  const n2 = { poll: { streamingError: 'no slot' } };
+  assert.equal(restartProblem(clusterOf({ n1, n2 }), 'n2'), 'n2 does not stream from n1: no slot');
   assert.equal(restartProblem(clusterOf({ n1, n2: shows('replaced', 'n2') }), 'n2'), null);
 });
 

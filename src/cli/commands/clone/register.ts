@@ -2,6 +2,7 @@
  * `pgkeeper clone --register`: starts the new standby, waits until it streams, registers it on the master,
  * and waits for its vote.
  */
+
 import { join } from 'node:path';
 import type pg from 'pg';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
@@ -9,8 +10,9 @@ import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
-import { localConninfo, readDataDirectory } from '../../../process/data-directory.js';
+import { conninfoOfServer, localConninfo, readDataDirectory } from '../../../process/data-directory.js';
 import { createServerControl } from '../../../process/server-control.js';
+import { localCause } from '../../cluster/why-not-streaming.js';
 import { call } from '../../connection/call.js';
 import { conninfoProblem } from '../../connection/connection-options.js';
 import { connect, type Session, withSession } from '../../connection/session.js';
@@ -157,7 +159,7 @@ async function followPresentMaster({ source, slot, name, target }: RegisterReque
 
 /** Waits until the standby streams, and returns its client address. Null over a Unix socket. */
 async function addressOf(
-  { name, target }: RegisterRequest,
+  { name, target, source }: RegisterRequest,
   upstream: string,
   timeoutMs: number,
 ): Promise<string | null> {
@@ -166,6 +168,13 @@ async function addressOf(
     const { address } = await untilStreaming({
       name,
       poll: () => streamOn(session, upstream, name),
+      cause: () => {
+        const login = withKeywords(source.conninfo, { host: null, hostaddr: null });
+        return localCause(
+          target.dataDirectory,
+          conninfoOfServer(readDataDirectory(target.dataDirectory), login),
+        );
+      },
       progress: () => replayOf(target.dataDirectory),
       timeoutMs,
     });

@@ -2,6 +2,7 @@
  * `pgkeeper rejoin`: does by hand what a worker does when another node is master. The server is started once,
  * fenced, to replay its WAL and show its history. Then it is rewound or copied, and follows the master.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { followConninfo } from '../../../core/detection/following.js';
@@ -27,6 +28,7 @@ import { claimDataDirectory } from '../../../process/single-worker.js';
 import { type LoadRequest, loadSettings } from '../../../settings/load.js';
 import type { Settings } from '../../../settings/settings.js';
 import { messageOf } from '../../../text/error-text.js';
+import { localCause } from '../../cluster/why-not-streaming.js';
 import { withOwnPassword } from '../../connection/connection-options.js';
 import { withSession } from '../../connection/session.js';
 import { usableSettings } from '../../connection/usable-settings.js';
@@ -95,7 +97,8 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   }
   if (!streams)
     throw new CommandFailure(exitCodes.timeout, `it runs, but does not stream from ${host}:${port} yet`, [
-      'Its server log says why. If a WAL segment has been removed: the same command with --copy.',
+      await localCause(dataDirectory, settings.ownConninfo),
+      'If a WAL segment has been removed: the same command with --copy.',
     ]);
   say(`it streams from ${host}:${port}; ${nextStep(settings.nodeName, theirs.observation.registry)}`);
   return exitCodes.done;

@@ -14,6 +14,7 @@ import { preloadSetting } from '../../../process/gate-library.js';
 import { workerRuns } from '../../../process/single-worker.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { setFileName } from '../../../settings/cluster/set-file.js';
+import { oneLine } from '../../../text/one-line.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 import { connect } from '../../connection/session.js';
 import { type CloneSource, cloneSource } from '../../standby/source.js';
@@ -329,23 +330,28 @@ async function refuseUnreachable(
         withKeywords(withPassword(node.conninfo, source.password), { connect_timeout: '3' }),
       ).catch(() => null);
       if (session === null) continue;
+      let failure = '';
       // A server that refuses the login has been reached too.
       const attempt = (): Promise<boolean> =>
         session.client
-          .query<{ reached: boolean }>(
-            `select answer ? 'refused' or not answer ? 'failure' as reached
+          .query<{ silence: string | null }>(
+            `select case when not answer ? 'refused' then answer ->> 'failure' end as silence
              from pgkeeper.ask($1, 'select 1::text', 3000) answer`,
             [withKeywords(conninfo, { connect_timeout: '3' })],
           )
           .then(
-            ({ rows }) => rows[0]?.reached === true,
+            ({ rows }) => {
+              const silence = rows[0]?.silence ?? null;
+              if (silence !== null) failure = `: ${oneLine(silence)}`;
+              return silence === null;
+            },
             () => true,
           );
       const isReached = await (standIn?.isReachedBy(attempt) ?? attempt());
       await session.client.end();
       if (!isReached)
-        throw refused(`${node.name} cannot connect to this host at ${host}:${port}`, [
-          `Open that port in the firewall, or give the address that the other nodes can reach with ${flag}.`,
+        throw refused(`${node.name} cannot connect to this host at ${host}:${port}${failure}`, [
+          `The other nodes must reach this address and port. To give another address: ${flag}.`,
         ]);
     }
   } finally {

@@ -12,6 +12,7 @@ import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { reloadBySignal } from '../../../process/reload.js';
 import { formatDuration, parseDuration } from '../../../text/duration.js';
+import { localCause } from '../../cluster/why-not-streaming.js';
 import { call } from '../../connection/call.js';
 import type { Session } from '../../connection/session.js';
 import { identify } from '../../standby/source.js';
@@ -193,5 +194,7 @@ async function untilRow(
     );
   const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
   if ((await whileItGetsOn(patience, 100, poll)) === null)
-    throw new CommandFailure(exitCodes.timeout, failure, ['Its server log says why.']);
+    throw new CommandFailure(exitCodes.timeout, failure, [
+      await localCause(server.dataDirectory, withPassword(conninfo, source.password)),
+    ]);
 }

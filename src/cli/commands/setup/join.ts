@@ -11,6 +11,7 @@ import { changeConfiguration, replaceFile } from '../../../process/configuration
 import { lastValue } from '../../../process/configuration-file.js';
 import { dropMissingGate, settingsInFiles } from '../../../process/gate-library.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
+import { localCause } from '../../cluster/why-not-streaming.js';
 import type { Session } from '../../connection/session.js';
 import { waitForVote } from '../../requests/vote-wait.js';
 import { cloneCommandOf } from '../../standby/clone-command.js';
@@ -27,7 +28,7 @@ import { withRulesOf } from './hba-rules.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
 import { replicaSteps } from './join-replica.js';
 import { clusterSettings } from './join-settings.js';
-import { type JoinOptions, onPresentMaster } from './join-source.js';
+import { type JoinOptions, onPresentMaster, withPassword } from './join-source.js';
 import {
   directoryAt,
   hbaFileOf,
@@ -208,14 +209,17 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
   ];
 }
 
-async function untilItStreams({ origin, server }: PreparedJoin, name: string): Promise<void> {
+async function untilItStreams(
+  { origin, server, source, conninfo }: PreparedJoin,
+  name: string,
+): Promise<void> {
   const session = new KeptSession('pgkeeper');
   const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
   const stream = await whileItGetsOn(patience, 100, () => streamOn(session, origin.conninfo, name));
   session.end();
   if (stream === null)
     throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream`, [
-      'Its server log says why.',
+      await localCause(server.dataDirectory, withPassword(conninfo, source.password)),
     ]);
 }
 

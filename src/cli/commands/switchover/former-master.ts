@@ -1,7 +1,9 @@
 /** After a switchover, waits a limited time until the former master streams as a standby. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
+import { streamingErrorIn, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
 import { messageOf } from '../../../text/error-text.js';
 import { failureText } from '../../connection/failure-text.js';
 
@@ -24,7 +26,8 @@ const answerMs = 2000;
 
 /** A role without pg_monitor sees the WAL receiver's row, but its status is null. */
 const pollSql = `select pg_is_in_recovery() as standby,
-  exists (select from pg_stat_wal_receiver where coalesce(status, 'streaming') = 'streaming') as streams`;
+  exists (select from pg_stat_wal_receiver where coalesce(status, 'streaming') = 'streaming') as streams,
+  ${streamingErrorSql} as error`;
 
 export async function untilBack({ name, conninfo }: FormerMaster, boundMs: number): Promise<Return> {
   const started = performance.now();
@@ -45,9 +48,13 @@ async function pollServer(conninfo: string): Promise<string | null> {
       { applicationName: 'pgkeeper', connectTimeoutMs: answerMs },
       async (client) => {
         const { rows } = await queryWithDeadline(client, pollSql, [], answerMs);
-        const row = rows[0] as { readonly standby: boolean; readonly streams: boolean } | undefined;
+        const row = rows[0] as
+          | { readonly standby: boolean; readonly streams: boolean; readonly error: string | null }
+          | undefined;
         if (row?.standby !== true) return 'its server is not a standby';
-        return row.streams ? null : 'its server is a standby that does not stream yet';
+        if (row.streams) return null;
+        const error = streamingErrorIn(row.error);
+        return `its server is a standby that does not stream yet${error === null ? '' : ` (${error})`}`;
       },
     );
   } catch (error) {

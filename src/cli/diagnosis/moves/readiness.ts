@@ -15,6 +15,7 @@ import {
 } from '../../cluster/cluster-poll.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import { isReplaced } from '../subjects/hosts.js';
+import { streamingFailure } from '../subjects/streaming.js';
 
 export function observationOf(cluster: ClusterPoll, name: string | null): Observation | null {
   return answerOf(cluster, name)?.observation ?? null;
@@ -53,12 +54,13 @@ export function masterProblem(cluster: ClusterPoll, master: string): string | nu
 /** What keeps a node from being a working standby, or null. */
 export function standbyProblem(cluster: ClusterPoll, name: string): string | null {
   const { master } = cluster.registry;
-  if (observationOf(cluster, name) === null) return `${name} does not answer`;
+  const poll = answerOf(cluster, name);
+  if (poll === null) return `${name} does not answer`;
   const state = workerStateOf(cluster, name);
   if (state === null) return `no worker runs on ${name}`;
   const source = observationOf(cluster, master);
   if (source === null || streamOf(source, name) === undefined)
-    return `${name} does not stream from ${master}`;
+    return `${name} does not stream from ${master}${streamingFailure(name, poll).text}`;
   return state === 'standby:connected' ? null : `the worker of ${name} is in state ${state}`;
 }
 
