@@ -71,8 +71,6 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
     checks.push(...found.map((check) => ({ ...check, node: name })));
     if (poll?.streamingError && streamOf(master, name) === undefined)
       checks.push({ node: name, ok: false, text: `${name} cannot stream: ${poll.streamingError}` });
-    if (poll?.streamingError && streamOf(master, name) === undefined)
-      checks.push({ node: name, ok: false, text: `PostgreSQL's error: ${poll.streamingError}` });
     if (found.every(({ ok }) => ok)) able.push(name);
   }
   const chosen = isReady ? bestOf(cluster, able) : null;
