@@ -175,7 +175,7 @@ describe('lags and history', { concurrency: false }, () => {
     const on = ['-d', standby.server.conninfo()];
     const status = await pgkeeper(['status', ...on]);
     assert.equal(status.code, 0, status.err);
-    const [, seconds] = /^! n2's last contact with master n1: (\d+) s ago$/m.exec(status.out) ?? [];
+    const [, seconds] = /^! n2's last contact with master n1: (\d+) s ago;/m.exec(status.out) ?? [];
     assert.ok(Number(seconds) >= 2, status.out);
     const json = JSON.parse((await pgkeeper(['status', '--json', ...on])).out) as ClusterStatus;
     assert.equal(json.master, 'n1');
