@@ -187,12 +187,15 @@ export async function removeServices({ files, server }: InstalledServices): Prom
     const folder = dirname(path);
     if (folder.endsWith('.d') && readdirSync(folder).length === 0) rmdirSync(folder);
   };
-  // The drop-ins go first, because the server's would start the socket again.
-  for (const path of files.filter((one) => one.endsWith('.conf'))) remove(path);
-  await systemctl('daemon-reload');
+  // The server's drop-ins go first, because they would start the socket again. The worker's stays until the
+  // worker has stopped, or systemd would leave its RuntimeDirectory behind.
   const units = unitsAmong(files);
+  const isServers = (path: string): boolean =>
+    path.endsWith('.conf') && !units.includes(basename(dirname(path), '.d'));
+  for (const path of files.filter(isServers)) remove(path);
+  await systemctl('daemon-reload');
   if (units.length > 0) await systemctl('disable', '--now', ...units);
-  for (const path of files.filter((one) => !one.endsWith('.conf'))) remove(path);
+  for (const path of files.filter((one) => !isServers(one))) remove(path);
   if (server !== null) writeFileSync(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
   await systemctl('daemon-reload');
 }
