@@ -35,7 +35,8 @@ cluster.step('the package upgrade and one restart put them back, with no failove
   await cluster.hosts[2]?.run(`systemctl reload ${usrLocal.unit}; sleep 2`);
   assert.deepEqual(await cluster.onAll((host) => cluster.postmaster(host)), servers);
   assert.match(await master.run('systemctl show -P Environment pgkeeper'), /EDITED=yes/);
-  assert.match(await master.run('pgkeeper install-units'), /up to date/);
+  for (const options of ['--dry-run', ''])
+    assert.match(await master.run(`pgkeeper install-units ${options}`), /up to date/);
   await master.run('pgkeeper migrate');
   for (const { name } of cluster.hosts)
     assert.match(await check(master), new RegExp(`${name} runs outside its systemd unit`));

@@ -55,8 +55,8 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
   }
   if (options.json === true) printJson({ written, dryRun: options.dryRun === true });
   if (directories.length === 0) say('this host has no worker unit; pgkeeper init and join install one');
-  else if (options.dryRun === true) say(dryRunEnd);
   else if (written.length === 0) say('the units are up to date');
+  else if (options.dryRun === true) say(dryRunEnd);
   else say('pgkeeper check names each server that still needs a restart to run inside its unit');
   return exitCodes.done;
 }
