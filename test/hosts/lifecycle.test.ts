@@ -135,8 +135,12 @@ cluster.step('a reboot of the master is a switchover', async (note) => {
   for (let round = 0; round < 3; round++) {
     const { master } = await cluster.untilWhole();
     switchovers.push(await cluster.outageOf(() => master.run('pgkeeper switchover')));
-    const next = (await cluster.untilWhole()).master;
+    const { master: next, epoch } = await cluster.untilWhole();
     reboots.push(await cluster.outageOf(() => next.reboot()));
+    // Without a change of master, the last reason would be that of the switchover above.
+    const now = await cluster.untilWhole();
+    assert.notEqual(now.master.name, next.name);
+    assert.equal(now.epoch, epoch + 1);
     assert.equal(await cluster.lastReason(), 'switchover');
   }
   const ratio = (median(reboots) / median(switchovers)).toFixed(1);

@@ -44,6 +44,14 @@ cluster.step('reload, restart and stop do what they say', async () => {
   assert.equal(await cluster.lastReason(), 'switchover');
 });
 
+cluster.step('a reboot of the master is a switchover', async () => {
+  const { master, epoch } = await cluster.untilWhole();
+  await master.reboot();
+  const now = await cluster.untilWhole();
+  assert.notEqual(now.master.name, master.name);
+  assert.deepEqual([now.epoch, await cluster.lastReason()], [epoch + 1, 'switchover']);
+});
+
 cluster.step('pgkeeper stop and start find the data directory', async () => {
   const { master, standbys } = await cluster.untilWhole();
   await master.run('pgkeeper stop --yes');

@@ -75,6 +75,17 @@ test('systemd finds nothing wrong with the units', (context) => {
   assert.deepEqual([status, stderr], [0, '']);
 });
 
+test('at a shutdown, the stop of the start socket waits for no other unit', (context) => {
+  if (spawnSync('systemd-analyze', ['--version']).status !== 0)
+    return skipLoudly(context, 'no systemd-analyze (apt-get install systemd)');
+  // At this log level, verify prints the unit with its implicit dependencies.
+  const { stdout } = spawnSync('systemd-analyze', ['verify', join(folder, 'pgkeeper-n2-start.socket')], {
+    encoding: 'utf8',
+    env: { ...process.env, SYSTEMD_LOG_LEVEL: 'debug' },
+  });
+  assert.deepEqual(stdout.match(/(?<=^\s*Before: )\S+/gm), ['shutdown.target']);
+});
+
 test("the server's unit of release 0.3.0 becomes today's, and keeps an operator's lines", () => {
   const plain = { ...facts, dataDirectory: '/srv/pg', configFile: '/srv/pg/postgresql.conf' };
   const start = String.raw`ExecStart="/bin/sh" "-c" "\"$$0\" status -D \"$$1\" >/dev/null || exec \"$$0\" start -W -D \"$$2\" -l \"$$1/pgkeeper-start.log\"" "/bin/pg_ctl" "/srv/pg" "/srv/pg"`;

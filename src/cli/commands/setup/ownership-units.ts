@@ -43,6 +43,13 @@ function startSocket({ server, user }: Ownership, stem: string): string {
 Description=pgkeeper: lets the worker start ${server}
 # A stop of the server's unit removes this socket. The server then stays down until root starts it.
 PartOf=${server}
+# The defaults, without Before=sockets.target. With it, a shutdown would remove the socket after the server has
+# stopped, and the worker would not hand over.
+DefaultDependencies=no
+Requires=sysinit.target
+After=sysinit.target
+Conflicts=shutdown.target
+Before=shutdown.target
 StartLimitIntervalSec=0
 
 [Socket]
