@@ -3,9 +3,10 @@
  * starts in a later boot, before its worker, may have missed a failover. It may therefore start only as a
  * standby (`pgkeeper fence-after-boot`).
  */
+
 import { existsSync, realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from './configuration-change.js';
+import { replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
 
 function pathOf(dataDirectory: string): string {

@@ -2,15 +2,17 @@
  * Stops a master cleanly for a handover. A marker file is first created in the data directory. A worker that
  * finds the server stopped with that file knows that no operator stopped it, and restarts it as a standby.
  */
+
 import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
-import { createFile, replaceFile } from './configuration-change.js';
+import { createFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { forgetHandover, handoverMarkerOf } from './fence-files.js';
+import { replaceFile } from './files/durable.js';
 import { endAllProcesses, endLogicalWalSenders, endWalSenders, serverProcesses } from './processes.js';
 
 const archivePollBoundMs = 5000;

@@ -1,24 +1,14 @@
 /**
  * Changes a server's files without a session: settings in postgresql.auto.conf, as ALTER SYSTEM writes them,
- * and whole files. Every file is replaced durably and gets the owner of its folder.
+ * and empty signal files.
  */
-import {
-  closeSync,
-  existsSync,
-  fchownSync,
-  fsyncSync,
-  ftruncateSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+
+import { closeSync, existsSync, fchownSync, openSync, readFileSync, statSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseLine } from './configuration-file.js';
+import { replaceFile } from './files/durable.js';
 import { bytesOfText, textOfBytes } from './raw-text.js';
 import { runProgram } from './run-command.js';
 
@@ -79,62 +69,10 @@ export async function tryToCreateFileInThread(path: string, boundMs: number): Pr
   await Promise.race([created().catch(() => undefined), delay(boundMs, undefined, { ref: false })]);
 }
 
-/**
- * Replaces a file atomically and durably, with the owner of its folder. On a full disk there is no room for a
- * temporary file, so the file is overwritten in place.
- */
-export function replaceFile(path: string, content: string | Uint8Array): void {
-  const folder = dirname(path);
-  const owner = statSync(folder);
-  // Worker and guard may write the same file at the same time.
-  const temporary = `${path}.${process.pid}.pgkeeper`;
-  try {
-    writeDurably(temporary, 'w', content, owner);
-  } catch (error) {
-    rmSync(temporary, { force: true });
-    if (!isDiskFull(error) || !fitsInto(path, content)) throw error;
-    return writeDurably(path, 'r+', content, owner);
-  }
-  renameSync(temporary, path);
-  const directory = openSync(folder, 'r');
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
-  }
-}
-
-function writeDurably(
-  path: string,
-  flags: 'w' | 'r+',
-  content: string | Uint8Array,
-  owner: { readonly uid: number; readonly gid: number },
-): void {
-  const file = openSync(path, flags, 0o600);
-  try {
-    if (process.getuid?.() === 0) fchownSync(file, owner.uid, owner.gid);
-    writeFileSync(file, content);
-    ftruncateSync(file, Buffer.byteLength(content));
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
-}
-
-function isDiskFull(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException;
-  return code === 'ENOSPC' || code === 'EDQUOT';
-}
-
 /** Errors of a file system remounted read-only after a fault, a lost device, or a missing directory. */
 const unwritable = new Set(['EROFS', 'EIO', 'ENOENT', 'ENODEV', 'ENXIO', 'ESTALE', 'ENOTCONN']);
 
 /** Does this error mean that no process can write there any more? */
 export function takesNoWrites(error: unknown): boolean {
   return unwritable.has((error as NodeJS.ErrnoException).code ?? '');
-}
-
-/** Does the content fit into the blocks already allocated to the file? */
-function fitsInto(path: string, content: string | Uint8Array): boolean {
-  return existsSync(path) && Buffer.byteLength(content) <= statSync(path).blocks * 512;
 }

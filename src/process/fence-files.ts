@@ -1,9 +1,11 @@
 /** Writes the fence into a data directory. This file loads no database client, so that the guard stays small. */
+
 import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fencedConninfo } from '../core/detection/following.js';
-import { changeConfiguration, replaceFile } from './configuration-change.js';
+import { changeConfiguration } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
+import { replaceFile } from './files/durable.js';
 import { withoutRecoveryTarget } from './start-configuration.js';
 
 export function handoverMarkerOf(dataDirectory: string): string {

@@ -3,13 +3,14 @@
  * predecessor died during a rewind or a copy, which leaves no readable registry. Rewinds and copies preserve
  * the file. Only its owner may read it, because it holds passwords, as the registry does.
  */
+
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { replicationConninfo } from '../core/detection/replication-host.js';
 import type { Voter } from '../core/model/types.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
-import { replaceFile } from './configuration-change.js';
+import { replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
 
 export interface KnownNode {

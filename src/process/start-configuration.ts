@@ -1,8 +1,10 @@
 /** Prepares a server start: clears recovery targets, corrects paths, and reads the server's environment. */
+
 import { dirname, join } from 'node:path';
-import { changeConfiguration, replaceFile } from './configuration-change.js';
+import { changeConfiguration } from './configuration-change.js';
 import { lastValue } from './configuration-file.js';
 import { correctedOptions, otherDataNamedBy, readDataDirectory } from './data-directory.js';
+import { replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
 
 const targets = ['', '_lsn', '_name', '_time', '_xid'].map((end) => `recovery_target${end}`);

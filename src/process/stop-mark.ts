@@ -2,9 +2,10 @@
  * The file in the data directory that says that `pgkeeper stop` has stopped this server. `pgkeeper start`
  * renames it, and the worker removes it when the node is back in its role.
  */
+
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from './configuration-change.js';
+import { replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
 
 const stoppedFile = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.stopped');

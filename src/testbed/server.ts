@@ -2,6 +2,7 @@
  * One real PostgreSQL server that a test can create, start, kill, freeze, thaw and remove. If this process is
  * root, the server runs as an ordinary user, because PostgreSQL refuses to run as root.
  */
+
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,8 +10,9 @@ import pg from 'pg';
 import { withKeywords } from '../core/formats/conninfo.js';
 import { queryWithDeadline } from '../postgres/client/connect.js';
 import { KeptSession } from '../postgres/client/kept-session.js';
-import { changeConfiguration, replaceFile } from '../process/configuration-change.js';
+import { changeConfiguration } from '../process/configuration-change.js';
 import { copyFrom } from '../process/copy/base-copy.js';
+import { replaceFile } from '../process/files/durable.js';
 import type { PostgresInstallation } from '../process/find-postgres.js';
 import { endAllProcesses, serverProcesses } from '../process/processes.js';
 import { describeFailure, runProgram } from '../process/run-command.js';

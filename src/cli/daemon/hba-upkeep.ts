@@ -3,6 +3,7 @@
  * pg_hba.conf, reloads the server, and reports. It touches the disk only when the table has changed or the
  * server has reloaded. SettingsUpkeep runs it.
  */
+
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
@@ -15,9 +16,10 @@ import {
   type StoredRules,
 } from '../../postgres/registry/hba.js';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { parseReport } from '../../settings/cluster/report.js';
-import { textIfThere, writeLike } from '../../settings/cluster/set-file.js';
+import { textIfThere } from '../../settings/cluster/set-file.js';
 import { postgresOf } from '../../settings/cluster/trial.js';
 import { overridingPlace, readHbaFile, replaceHbaFile } from '../../settings/hba/hba-file.js';
 import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
@@ -154,7 +156,7 @@ export class HbaUpkeep {
   async #report(progress: Progress): Promise<void> {
     const report: HbaReport = { node: this.#options.settings().nodeName, trial: this.#trial, ...progress };
     const [file, text] = [this.#reportFile(), JSON.stringify(report)];
-    if ((await textIfThere(file)) !== text) await writeLike(join(file, '..', 'PG_VERSION'), file, text);
+    if ((await textIfThere(file)) !== text) await replaceFileAsync(file, text);
   }
 
   #sayProblems(problems: readonly string[]): void {

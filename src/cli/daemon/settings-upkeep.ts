@@ -3,6 +3,7 @@
  * host, writes it into the server's files, and reports. It touches the disk only when the tables have changed
  * or the server has reloaded. No decision of the worker waits for it. Each run also gives HbaUpkeep its turn.
  */
+
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
@@ -16,11 +17,11 @@ import {
   type StoredSettings,
 } from '../../postgres/registry/cluster-settings.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { rowsForReplica } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
 import {
-  formatSetFile,
   includeSetFile,
   parseSetFile,
   removeOverrides,
@@ -28,7 +29,7 @@ import {
   setFileOf,
   textIfThere,
   unappliedRows,
-  writeLike,
+  writeSetFile,
 } from '../../settings/cluster/set-file.js';
 import { tryChanges, type WorkerSources } from '../../settings/cluster/trial.js';
 import type { Settings } from '../../settings/settings.js';
@@ -158,7 +159,7 @@ export class SettingsUpkeep {
       knowsHba: true,
     };
     const [file, text] = [join(path, reportFileName), JSON.stringify(report)];
-    if ((await textIfThere(file)) !== text) await writeLike(join(path, 'PG_VERSION'), file, text);
+    if ((await textIfThere(file)) !== text) await replaceFileAsync(file, text);
     return problems.length === 0 && rows.every(({ name, setAt }) => report.applied[name] === setAt);
   }
 
@@ -194,8 +195,7 @@ export class SettingsUpkeep {
     // The synchronous_standby_names in postgresql.auto.conf is the one in force, and belongs to the core.
     const overridable = names.filter((name) => name !== standbyNames);
     const autoFile = join(path, 'postgresql.auto.conf');
-    const write = (all: readonly SetLine[]) =>
-      writeLike(configFile, setFileOf(configFile), formatSetFile(all));
+    const write = (all: readonly SetLine[]) => writeSetFile(path, configFile, all);
     // The new values are written without their times first. After a crash between these steps the change is
     // still due, and the server starts with the old or the new value, never with its default.
     await write(next.map((line) => (names.includes(line.name) ? { ...line, setAt: '' } : line)));

@@ -3,11 +3,12 @@
  * file with pg_read_binary_file, calls pg_backup_stop, and fetches the WAL written meanwhile. It cannot copy
  * tablespaces.
  */
+
 import { chownSync, closeSync, fsyncSync, ftruncateSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type pg from 'pg';
 import { discardClient, openClient } from '../../postgres/client/connect.js';
-import { replaceFile } from '../configuration-change.js';
+import { replaceFile } from '../files/durable.js';
 import type { FillOptions } from './fill-options.js';
 import { makeFolder } from './kept-files.js';
 

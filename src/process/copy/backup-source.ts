@@ -1,8 +1,9 @@
 /** What a copy made by clone_command needs from the running server that it is to follow. */
+
 import { join } from 'node:path';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { sqlStateOf } from '../../postgres/client/failure.js';
-import { replaceFile } from '../configuration-change.js';
+import { replaceFile } from '../files/durable.js';
 
 export interface BackupSource {
   readonly major: number;

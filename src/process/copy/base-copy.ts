@@ -5,13 +5,14 @@
  * That is impossible with a mount point, an unwritable parent, tablespaces, or WAL on another path. Then
  * everything but the configuration is removed first, and the copy is made in a folder inside.
  */
+
 import { accessSync, constants, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 // Asynchronous, so that removing terabytes does not block the worker.
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
-import { replaceFile } from '../configuration-change.js';
+import { replaceFile } from '../files/durable.js';
 import { removeStaleLocks } from '../start-traces.js';
 import { endCloneCommand } from './clone-command.js';
 import { askSource, tryStreaming } from './copy-source.js';

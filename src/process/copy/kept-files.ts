@@ -2,6 +2,7 @@
  * Preserves the configuration files in a data directory through a rewind or a copy. pg_rewind and a base
  * backup would replace them by the source's, with its port, name and addresses.
  */
+
 import {
   chownSync,
   type Dirent,
@@ -18,8 +19,8 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { replaceFile } from '../configuration-change.js';
 import { readDataDirectory } from '../data-directory.js';
+import { replaceFile } from '../files/durable.js';
 import { endAllProcesses } from '../processes.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';

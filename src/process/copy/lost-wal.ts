@@ -3,6 +3,7 @@
  * the master's history on is set aside with a description. This is best effort and limited in size: the node
  * rejoins in any case.
  */
+
 import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
 // Asynchronous, so that copying or removing a gigabyte does not block the worker.
 import { copyFile, rm } from 'node:fs/promises';
@@ -10,8 +11,8 @@ import { basename, dirname, join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import type { LostWal } from '../../core/model/events.js';
 import { messageOf } from '../../text/error-text.js';
-import { replaceFile } from '../configuration-change.js';
 import { readControlFile } from '../control-file.js';
+import { replaceFile } from '../files/durable.js';
 import { makeFolder } from './kept-files.js';
 import { type History, ownHistory, partingOf, sourceHistory } from './timelines.js';
 import { historyFiles, type Segment, writtenSegments } from './wal-files.js';

@@ -6,6 +6,7 @@
  * before it replaces any data. And only the temporary server reads the archive, so no node needs a
  * restore_command (P40, P41).
  */
+
 import { randomBytes } from 'node:crypto';
 import { chownSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +17,8 @@ import { formatLsn } from '../../core/formats/lsn.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { bytesAt } from '../bytes-at.js';
-import { replaceFile, settingLine } from '../configuration-change.js';
+import { settingLine } from '../configuration-change.js';
+import { replaceFile } from '../files/durable.js';
 import { serverProcesses } from '../processes.js';
 import { type CommandResult, runProgram } from '../run-command.js';
 import { withProgramAccess } from '../secrets.js';

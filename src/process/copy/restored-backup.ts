@@ -1,12 +1,14 @@
 /** Examines the files that clone_command has restored, and prepares them for replay. */
+
 import { chmodSync, existsSync, readdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { hex8 } from '../../core/formats/timeline-history.js';
-import { changeConfiguration, replaceFile } from '../configuration-change.js';
+import { changeConfiguration } from '../configuration-change.js';
 import { lastValue, readConfigurationFile } from '../configuration-file.js';
 import { readControlFile } from '../control-file.js';
+import { replaceFile } from '../files/durable.js';
 import { textOf } from '../text-of.js';
 import { makeFolder } from './kept-files.js';
 import { tablespacesOf, walPlaceOf } from './outside-places.js';

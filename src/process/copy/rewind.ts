@@ -2,6 +2,7 @@
  * Runs pg_rewind. Checks its preconditions before anything changes, keeps a marker file while the data are
  * being changed, and preserves the local configuration and logs.
  */
+
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,9 +12,9 @@ import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { configuredArchive } from '../archive/archive-command.js';
 import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
-import { replaceFile } from '../configuration-change.js';
 import { lastValue } from '../configuration-file.js';
 import { readDataDirectory } from '../data-directory.js';
+import { replaceFile } from '../files/durable.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { textOf } from '../text-of.js';

@@ -5,6 +5,7 @@
  * The marker lies beside the data directory, because pg_rewind removes unknown files inside. It lies inside
  * only if the parent is not writable.
  */
+
 import {
   chownSync,
   existsSync,
@@ -16,7 +17,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { replaceFile } from '../configuration-change.js';
+import { replaceFile } from '../files/durable.js';
 
 export interface Unfinished {
   readonly what: 'rewind' | 'copy';

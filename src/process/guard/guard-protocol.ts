@@ -1,9 +1,10 @@
 /** The protocol from worker to guard: one JSON line per order, with times on the host's monotonic clock. */
+
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import type { GuardOrder } from '../../core/guard-deadline.js';
-import { replaceFile } from '../configuration-change.js';
+import { replaceFile } from '../files/durable.js';
 
 /**
  * The socket and the shared secret of a data directory's worker and guard. Anybody on the host can connect to

@@ -1,12 +1,14 @@
 /** Turns the settings of `pgkeeper set` into plain lines of postgresql.conf, for a node that leaves pgkeeper. */
-import { readFile, realpath, rm } from 'node:fs/promises';
+
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { removeEntryAsync, rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { reportFileName } from './report.js';
-import { isIncludeLine, parseSetFile, setFileOf, textIfThere, writeLike } from './set-file.js';
+import { isIncludeLine, parseSetFile, setFileOf, textIfThere } from './set-file.js';
 
 /**
  * The values take the place of the include line, so the same ones stay in force and no reload is needed. The
@@ -25,8 +27,8 @@ export async function keepAsPlainSettings({
     const plain = lines.flatMap((raw, at) =>
       at === last ? values : isIncludeLine(parseLine(raw)) ? [] : [raw],
     );
-    await writeLike(configFile, await realpath(configFile), bytesOfText(plain.join('\n')));
+    await rewriteFileAsync(configFile, bytesOfText(plain.join('\n')));
   }
-  await rm(setFileOf(configFile), { force: true });
-  await rm(join(path, reportFileName), { force: true });
+  await removeEntryAsync(setFileOf(configFile));
+  await removeEntryAsync(join(path, reportFileName));
 }

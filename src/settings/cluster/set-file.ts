@@ -3,12 +3,13 @@
  * includes it. A rewind or a fresh copy keeps both, as it keeps every configuration file. Each line carries
  * the time of its change, so the file itself records what has been applied.
  */
-import type { Stats } from 'node:fs';
-import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
+
+import { open, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { SettingRow } from '../../postgres/registry/cluster-settings.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
+import { extendFileAsync, replaceFileAsync } from '../../process/files/durable-async.js';
 
 export const setFileName = 'pgkeeper.set.conf';
 export const includeLine = `include_if_exists = '${setFileName}'  # written by pgkeeper set; keep this line last`;
@@ -60,32 +61,14 @@ export async function textIfThere(path: string): Promise<string> {
   });
 }
 
-/** True if this process can create a file with that owner and group. */
-export function mayKeepOwner({ uid, gid }: Pick<Stats, 'uid' | 'gid'>): boolean {
-  const own = process.getuid?.();
-  return own === 0 || (own === uid && process.getgroups?.().includes(gid) === true);
-}
-
-/** Replaces a file atomically and durably, with the owner and mode of the file `model`. It never blocks the event loop. */
-export async function writeLike(model: string, path: string, text: string | Uint8Array): Promise<void> {
-  const { uid, gid, mode } = await stat(model);
-  const temporary = `${path}.pgkeeper-new`;
-  try {
-    const file = await open(temporary, 'w', 0o600);
-    try {
-      if (mayKeepOwner({ uid, gid })) await file.chown(uid, gid);
-      await file.chmod(mode & (model === path ? 0o777 : 0o666));
-      await file.writeFile(text);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(temporary, path);
-    const folder = await open(dirname(path), 'r');
-    await folder.sync().finally(() => folder.close());
-  } finally {
-    await rm(temporary, { force: true });
-  }
+/** Only the server's user may read the file, because a value may hold a key or a password. */
+export async function writeSetFile(
+  dataDirectory: string,
+  configFile: string,
+  lines: readonly SetLine[],
+): Promise<void> {
+  const { uid, gid } = await stat(dataDirectory);
+  await replaceFileAsync(setFileOf(configFile), formatSetFile(lines), { uid, gid });
 }
 
 export function isIncludeLine(line: ReturnType<typeof parseLine>): boolean {
@@ -97,7 +80,7 @@ export async function includeSetFile(configFile: string, mustBeLast: boolean): P
   const lines = (await readFile(configFile, 'utf8')).split('\n').flatMap((raw) => parseLine(raw) ?? []);
   const at = lines.findLastIndex(isIncludeLine);
   if (at >= 0 && !(mustBeLast && at < lines.length - 1)) return false;
-  await appendFile(configFile, `\n${includeLine}\n`);
+  await extendFileAsync(configFile, `\n${includeLine}\n`);
   return true;
 }
 

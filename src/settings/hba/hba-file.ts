@@ -1,9 +1,11 @@
 /** One node's pg_hba.conf: reads it together with the server's view of it, and replaces it. */
+
 import { readFile, realpath, stat } from 'node:fs/promises';
 import type pg from 'pg';
 import { type HbaFileRules, type HbaPlace, readFileRules } from '../../postgres/registry/hba.js';
+import { mayKeepOwner } from '../../process/files/access.js';
+import { rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
-import { mayKeepOwner, writeLike } from '../cluster/set-file.js';
 import { accessProblems } from '../cluster/trial.js';
 import { placeText, type Rule, ruleOfRow, sharedRulesOf } from './rules.js';
 import {
@@ -81,9 +83,9 @@ export async function replaceHbaFile(
   next: string,
 ): Promise<void> {
   if (textOfBytes(await readFile(path)) !== text) throw new Error(`${path} was edited during the check`);
-  await writeLike(path, path, bytesOfText(next));
+  await rewriteFileAsync(path, bytesOfText(next));
   const [first] = (await readFileRules(client)).errors;
   if (first === undefined) return;
-  await writeLike(path, path, bytesOfText(text));
+  await rewriteFileAsync(path, bytesOfText(text));
   throw new Error(`the server would not load ${placeText(first)}: ${first.error}`);
 }

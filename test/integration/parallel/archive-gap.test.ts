@@ -1,12 +1,13 @@
 /** The WAL archive across failovers: the workers close a gap where they can, and report it where they cannot. */
+
 import assert from 'node:assert/strict';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { replaceFile } from '../../../src/process/configuration-change.js';
 import { copyFrom } from '../../../src/process/copy/base-copy.js';
+import { replaceFile } from '../../../src/process/files/durable.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { TestServer } from '../../../src/testbed/server.js';

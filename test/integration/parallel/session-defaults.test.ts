@@ -2,12 +2,13 @@
  * One cluster whose nodes are registered by service name, whose roles have the worst defaults, and whose
  * servers speak German where they can. Commands and failovers work, also when connections fail in odd ways.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { withClient } from '../../../src/postgres/client/connect.js';
-import { replaceFile } from '../../../src/process/configuration-change.js';
+import { replaceFile } from '../../../src/process/files/durable.js';
 import { keeperRole, makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';

@@ -3,14 +3,15 @@
  * or manual. No worker code runs here. A failure means that this PostgreSQL version behaves differently, so
  * the rule that depends on the assumption needs a review.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import { discardClient } from '../../../src/postgres/client/connect.js';
-import { replaceFile } from '../../../src/process/configuration-change.js';
 import { readControlFile } from '../../../src/process/control-file.js';
+import { replaceFile } from '../../../src/process/files/durable.js';
 import { endWalSenders } from '../../../src/process/processes.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import type { TestServer } from '../../../src/testbed/server.js';

@@ -1,10 +1,11 @@
 /** A host loses power while its server is rewound, and boots without `fence-after-boot`. */
+
 import assert from 'node:assert/strict';
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { replaceFile } from '../../../src/process/configuration-change.js';
 import { rewindTo } from '../../../src/process/copy/rewind.js';
+import { replaceFile } from '../../../src/process/files/durable.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 

@@ -2,13 +2,15 @@
  * Settings must be writable on a full disk, because a full disk may have crashed the master that must be
  * fenced.
  */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { changeConfiguration, replaceFile } from '../../../src/process/configuration-change.js';
+import { changeConfiguration } from '../../../src/process/configuration-change.js';
+import { replaceFile } from '../../../src/process/files/durable.js';
 
 test('a file is overwritten in place if there is no space for a temporary copy', (t) => {
   const disk = mkdtempSync(join(tmpdir(), 'pgkeeper-full-'));

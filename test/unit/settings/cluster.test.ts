@@ -23,7 +23,7 @@ import {
   removeOverrides,
   setFileOf,
   unappliedRows,
-  writeLike,
+  writeSetFile,
 } from '../../../src/settings/cluster/set-file.js';
 import { useProblems } from '../../../src/settings/cluster/trial.js';
 
@@ -95,12 +95,8 @@ test('the include line is added once, and again when a change must win over late
   const config = join(folder, 'postgresql.conf');
   const inForce = () => lastValue(readConfigurationFile(config).entries, 'work_mem');
   writeFileSync(config, 'work_mem = 1MB', { mode: 0o640 });
-  await writeLike(
-    config,
-    setFileOf(config),
-    formatSetFile([{ name: 'work_mem', value: '2MB', setAt: later }]),
-  );
-  assert.equal(statSync(setFileOf(config)).mode, statSync(config).mode);
+  await writeSetFile(folder, config, [{ name: 'work_mem', value: '2MB', setAt: later }]);
+  assert.equal(statSync(setFileOf(config)).mode & 0o777, 0o600);
   assert.deepEqual([await includeSetFile(config, true), await includeSetFile(config, true)], [true, false]);
   assert.equal(inForce(), '2MB');
   appendFileSync(config, 'work_mem = 3MB\n');

@@ -1,10 +1,11 @@
 /** `pgkeeper init`: makes the first node, from an empty directory or from a running master. */
+
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { grantsFor } from '../../../postgres/registry/grants.js';
 import { migrateUp } from '../../../postgres/registry/migrations.js';
-import { replaceFile } from '../../../process/configuration-change.js';
+import { replaceFile } from '../../../process/files/durable.js';
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';

@@ -1,9 +1,10 @@
 /** Edits the operator's configuration files. pgkeeper's lines stand between two marks, and nothing else changes. */
-import { chmodSync, chownSync, existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { replaceFile } from '../../../process/configuration-change.js';
+
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { fileBehind } from '../../../process/files/access.js';
+import { replaceFile, rewriteFile } from '../../../process/files/durable.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { isRoot } from './owner.js';
 
 export const backupEnding = '.before-pgkeeper';
 const begin = '# BEGIN pgkeeper';
@@ -61,13 +62,7 @@ export function editFile(given: string, edit: (text: string) => string): void {
   const [before, after] = [fileText(given), edit(fileText(given))];
   if (after === before) return;
   if (!existsSync(given)) return replaceFile(given, bytesOfText(after));
-  const path = realpathSync(given);
-  const { mode, uid, gid } = statSync(path);
-  const write = (to: string, text: string): void => {
-    replaceFile(to, bytesOfText(text));
-    if (isRoot()) chownSync(to, uid, gid);
-    chmodSync(to, mode);
-  };
-  if (!existsSync(path + backupEnding)) write(path + backupEnding, before);
-  write(path, after);
+  const path = fileBehind(given);
+  if (!existsSync(path + backupEnding)) replaceFile(path + backupEnding, bytesOfText(before), statSync(path));
+  rewriteFile(path, bytesOfText(after));
 }

@@ -1,9 +1,11 @@
 /** The user of the system who owns the server, and acting as that user when this process is root. */
+
 import { spawnSync } from 'node:child_process';
-import { chownSync, existsSync, mkdirSync, statSync } from 'node:fs';
+import { chownSync, existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { type Owner, ownerOfServers } from '../../../process/default-owner.js';
+import { makeFolder } from '../../../process/files/durable.js';
 import { textOf } from '../../../process/text-of.js';
 import { ownCall, strangersHint } from '../../connection/server-owner.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -56,10 +58,7 @@ export function refuseUnusableFolder(owner: Owner, folder: string, hint: string)
 
 /** Makes the folder and its missing parents for the owner. */
 export function makeFolderFor(owner: Owner, folder: string): void {
-  if (existsSync(folder)) return;
-  makeFolderFor(owner, dirname(folder));
-  mkdirSync(folder, { mode: 0o700 });
-  giveTo(owner, folder);
+  makeFolder(folder, 0o700, owner);
 }
 
 export function giveTo({ uid, gid }: Owner, path: string): void {

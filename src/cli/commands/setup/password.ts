@@ -3,15 +3,16 @@
  * name. It is therefore in no table, command line or statement. Each cluster has its own file, because the
  * one line in it must match every node.
  */
+
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
 import { lchownSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../../postgres/client/passfile.js';
-import { replaceFile } from '../../../process/configuration-change.js';
+import { replaceFile } from '../../../process/files/durable.js';
 import { textOf } from '../../../process/text-of.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
 import type { SetupOptions } from './options.js';
-import { giveTo, isRoot, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
+import { isRoot, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 
 export const workerRole = 'pgkeeper';
 const privateFolderName = '.pgkeeper';
@@ -61,8 +62,7 @@ export function storePassword(owner: ServerOwner, passfile: string, role: string
   const folder = dirname(passfile);
   makeFolderFor(owner, folder);
   if (isRoot() && basename(folder) === privateFolderName) lchownSync(folder, owner.uid, owner.gid);
-  replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`);
-  giveTo(owner, passfile);
+  replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`, owner);
 }
 
 /** What pg_authid stores (RFC 5803). The server accepts it in place of the password, which is then not logged. */
