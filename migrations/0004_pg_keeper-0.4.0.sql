@@ -3,8 +3,8 @@
 -- Up Migration
 
 create index events_faults on pgkeeper.events (node, epoch, id)
-  where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-back',
-    'server-retired');
+  where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable',
+    'server-back', 'server-retired');
 
 create table pgkeeper.hba (
   stage  text        not null,
@@ -183,6 +183,7 @@ create or replace view pgkeeper.history as
               when start.code is null then null
               when fault.code = 'server-stopped' then 'shutdown'
               when fault.code = 'server-frozen' then 'hung-server'
+              when fault.code = 'server-unusable' then 'unusable-server'
               -- The guard kills a stalled master, which then looks like a crashed one.
               when outage.failure in ('timeout', 'unreachable') then 'silent-master'
               when outage.failure in ('planned-stop', 'shutting-down') then 'shutdown'
@@ -250,7 +251,7 @@ create or replace view pgkeeper.history as
   -- its server came back without being fenced, as after a restart in place.
   left join lateral (
     select e.code from pgkeeper.events e
-    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced')
+    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable')
       and e.node = old.name and e.epoch = start.epoch
       and e.id > coalesce((select pg_catalog.max(k.id) from pgkeeper.events k
                            where k.code = 'lease-kept' and k.node = old.name and k.epoch = start.epoch), 0)

@@ -39,6 +39,7 @@ export interface VoterSessions {
 export interface Probe {
   indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void;
   probeOwn(deadlineMs: number): void;
+  probeStandby(voter: string, conninfo: string, deadlineMs: number): void;
 }
 
 export interface Notifications {

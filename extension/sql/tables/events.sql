@@ -20,8 +20,8 @@ create index events_history on pgkeeper.events (code, node, epoch, id)
 
 -- What became of a server after a fault.
 create index events_faults on pgkeeper.events (node, epoch, id)
-  where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-back',
-    'server-retired');
+  where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable',
+    'server-back', 'server-retired');
 
 comment on table pgkeeper.events is 'History of the cluster: one row per decision.';
 comment on column pgkeeper.events.id is 'Insertion order.';

@@ -43,6 +43,13 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     successors: null,
     probedAt: k.now,
     ownAliveAt: k.now,
+    usability: {
+      faults: new Map(),
+      hasWorked: new Set(),
+      passesSince: new Map(),
+      probedAt: Number.NEGATIVE_INFINITY,
+      loggedAt: Number.NEGATIVE_INFINITY,
+    },
     leaseUntil: k.now,
     async: false,
     saidStrict: null,

@@ -141,6 +141,7 @@ export type Effect =
       readonly deadlineMs: number;
     }
   | { readonly kind: 'probe-own'; readonly deadlineMs: number }
+  | { readonly kind: 'probe-standby'; readonly voter: string; readonly deadlineMs: number }
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }
   | { readonly kind: 'inspect-server' }
   /** Kills what is left of the local server and fences it, so it can start only as a standby of nobody. */

@@ -90,7 +90,14 @@ export type KeeperEvent =
       readonly sees: boolean | null;
     }
   /** The result of a new connection to the local server: did anything answer in PostgreSQL's protocol? */
-  | { readonly kind: 'own-probe'; readonly alive: boolean }
+  | {
+      readonly kind: 'own-probe';
+      readonly alive: boolean;
+      /** The server refused the session because it is damaged or misconfigured. */
+      readonly internalError?: string;
+    }
+  /** Whether a standby accepted a new session, in which the workers' role could open a commit gate. */
+  | { readonly kind: 'standby-probe'; readonly voter: string; readonly passed: boolean }
   | {
       readonly kind: 'server-inspected';
       readonly server: 'running' | 'stopped-clean' | 'crashed';

@@ -66,6 +66,7 @@ export interface Master {
   successors: Successors | null;
   probedAt: number;
   ownAliveAt: number;
+  readonly usability: Usability;
   /** When the lease was due to expire, as computed while it was last held. */
   leaseUntil: number;
   async: boolean;
@@ -166,4 +167,27 @@ export interface SeenPause {
   ledAt?: number;
   /** When this worker sent a write that may let other nodes stand for election. */
   readonly doubtedAt?: number;
+}
+
+export type FaultKind = 'sessions' | 'gate';
+
+/** What makes the master's server useless to its clients. */
+export interface Fault {
+  readonly kind: FaultKind;
+  /** Continues "the local PostgreSQL server". */
+  readonly text: string;
+  /** When the fault was first seen, and when last. It was seen every time in between. */
+  readonly since: number;
+  readonly seenAt: number;
+}
+
+/** The state of own-server/unusable-master.ts. */
+export interface Usability {
+  readonly faults: Map<FaultKind, Fault>;
+  /** The faults that this master was seen without. */
+  readonly hasWorked: Set<FaultKind>;
+  /** Since when each standby has passed every probe. Standbys are probed only during a fault. */
+  readonly passesSince: Map<string, number>;
+  probedAt: number;
+  loggedAt: number;
 }

@@ -21,6 +21,9 @@ export const reasons = {
     'the local PostgreSQL server is down and marked as fenced: its guard or an earlier worker killed it, or it stopped after being fenced',
   'server-frozen':
     'the local PostgreSQL server has not answered a new connection for {silentMs} ms; killing it',
+  'server-unusable':
+    'for {forMs} ms now, the local PostgreSQL server {fault}; killing it, so that a standby takes over',
+  'unusable-master-kept': 'for {forMs} ms now, the local PostgreSQL server {fault}; it stays master: {why}',
   'disk-stalled': 'the disk of {path} has accepted no write for {forMs} ms; {action}',
   'disk-full': 'the disk of {path} is full ({free} free)',
   'server-retired':
@@ -195,6 +198,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'server-crashed',
   'server-found-fenced',
   'server-frozen',
+  'server-unusable',
+  'unusable-master-kept',
   'server-refuses',
   'server-retire-failed',
   'server-start-failed',

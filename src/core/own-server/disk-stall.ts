@@ -65,7 +65,7 @@ function isRunningMaster(k: Keeper, registry: Registry): boolean {
  * The voters that answer are a majority without this node, have every acknowledged commit, and include a
  * candidate.
  */
-function hasSuccessor(k: Keeper, registry: Registry): boolean {
+export function hasSuccessor(k: Keeper, registry: Registry): boolean {
   const others = votersOf(k).flatMap((voter) => {
     const link = linkOf(k, voter.name);
     const obs = link?.session === 'open' && link !== ownLink(k) ? link.obs : null;

@@ -304,11 +304,15 @@ function ingestInspection(
  * keep the votes for a dead server.
  */
 export function probeOwnServer(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'master' }>): void {
-  const everyMs = Math.min(k.settings.keepaliveTimeMs, failoverTimeMs(k.settings) / 2);
-  if (!due(k, turn, role.probedAt + everyMs)) return;
+  if (!due(k, turn, role.probedAt + probeEveryMs(k))) return;
   role.probedAt = k.now;
-  turn.effects.push({
-    kind: 'probe-own',
-    deadlineMs: Math.min(k.settings.keepaliveTimeMs, 2 * pollDeadlineMs(k.settings)),
-  });
+  turn.effects.push({ kind: 'probe-own', deadlineMs: probeDeadlineMs(k) });
+}
+
+export function probeEveryMs(k: Keeper): number {
+  return Math.min(k.settings.keepaliveTimeMs, failoverTimeMs(k.settings) / 2);
+}
+
+export function probeDeadlineMs(k: Keeper): number {
+  return Math.min(k.settings.keepaliveTimeMs, 2 * pollDeadlineMs(k.settings));
 }

@@ -39,6 +39,7 @@ import { isInMaintenance } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
 import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
+import { ingestUsability, replaceIfUnusable } from '../own-server/unusable-master.js';
 import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
 import { mayWitnessesHave, trackEstablished } from '../replication/established.js';
 import { decideSync, ingestSync } from '../replication/master-sync.js';
@@ -84,6 +85,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     return retire(k, turn);
   }
   probeOwnServer(k, turn, m);
+  if (replaceIfUnusable(k, turn, m)) return;
   tryVotes(k, turn, unheld(k, turn, m), Math.min(500, k.settings.leaseTtlMs / 6));
   letLeave(k, turn, (voter) => mayLeaveNow(k, turn, m, voter));
   const everyMs = heartbeatMs(k);
@@ -229,6 +231,7 @@ export function ingestMaster(
   arrived: Arrived | null,
 ): void {
   if (event.kind === 'own-probe' && event.alive) m.ownAliveAt = k.now;
+  ingestUsability(k, m, event, arrived);
   if (event.kind === 'hook-done' && event.hook === 'after') m.commandRuns = false;
   ingestHandover(k, turn, m, event, arrived);
   if (arrived === null) return;

@@ -140,6 +140,15 @@ export function isLockTableFull(error: unknown): boolean {
   return sqlStateOf(error) === '53200' && fieldOf(error, 'routine').includes('Lock');
 }
 
+/**
+ * The server is damaged or misconfigured: an internal error, a system error, a missing object or a bad
+ * configuration file. A lack of resources or of time is no such error, because load causes it and would move with
+ * the clients.
+ */
+export function isInternalError(error: unknown): boolean {
+  return /^(XX|58|F0|55000)/.test(sqlStateOf(error));
+}
+
 export function classifyFailure(error: unknown): Failure {
   if (error instanceof AggregateError && error.errors.length > 0) return classifyFailure(error.errors[0]);
   const message = maskedMessageOf(error) || fieldOf(error, 'code');

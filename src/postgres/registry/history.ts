@@ -7,6 +7,7 @@ const changeReasons = {
   crash: 'crash',
   shutdown: 'shutdown',
   'hung-server': 'hung server',
+  'unusable-server': 'unusable server',
   'silent-master': 'silent master',
   'silent-worker': 'silent worker',
   switchover: 'switchover',
@@ -80,6 +81,7 @@ const oldMasterCodes: Readonly<Partial<Record<ChangeReason, readonly string[]>>>
   crash: ['server-crashed'],
   shutdown: ['server-stopped'],
   'hung-server': ['server-frozen'],
+  'unusable-server': ['server-unusable'],
   'silent-worker': ['server-found-fenced'],
   switchover: ['switchover-started', 'handing-over', 'handover-stopped', 'handed-over'],
 };

@@ -1,13 +1,12 @@
 /**
- * Probes on new connections: whether a peer reaches a server, and whether the local server still accepts
- * sessions.
+ * Probes on new connections: whether a peer reaches a server, and whether a server still accepts sessions.
  */
 
 import type pg from 'pg';
 import { startupPolls } from '../../core/model/types.js';
 import type { Emit, Probe } from '../../ports.js';
-import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
-import { classifyFailure, speaksProtocol } from '../client/failure.js';
+import { discardClient, openClient, queryWithDeadline, withClient } from '../client/connect.js';
+import { classifyFailure, isInternalError, speaksProtocol } from '../client/failure.js';
 
 export class PostgresProbe implements Probe {
   readonly #ownConninfo: string;
@@ -36,10 +35,30 @@ export class PostgresProbe implements Probe {
         client.end().catch(() => undefined);
         this.#emit({ kind: 'own-probe', alive: true });
       },
-      (error: unknown) =>
-        this.#emit({ kind: 'own-probe', alive: speaksProtocol(classifyFailure(error).kind) }),
+      (error: unknown) => {
+        const { kind, message } = classifyFailure(error);
+        const detail = isInternalError(error) ? { internalError: message } : {};
+        this.#emit({ kind: 'own-probe', alive: speaksProtocol(kind), ...detail });
+      },
     );
   }
+
+  probeStandby(voter: string, conninfo: string, deadlineMs: number): void {
+    const options = { applicationName: 'pgkeeper probe', connectTimeoutMs: deadlineMs };
+    const emit = (passed: boolean): void => this.#emit({ kind: 'standby-probe', voter, passed });
+    withClient(conninfo, options, (client) => mayOpenGate(client, deadlineMs)).then(emit, () => emit(false));
+  }
+}
+
+/** True without a gate too. Before PostgreSQL 15 the workers' role is a superuser. */
+async function mayOpenGate(client: pg.Client, deadlineMs: number): Promise<boolean> {
+  const ask = async (condition: string): Promise<boolean> =>
+    (await queryWithDeadline(client, `select where ${condition}`, [], deadlineMs)).rows.length > 0;
+  return (
+    (await ask(
+      `current_setting('pg_keeper.gate_run', true) is null or current_setting('is_superuser') = 'on'`,
+    )) || ask(`has_parameter_privilege('pg_keeper.gate_order', 'set')`)
+  );
 }
 
 async function ask(viaConninfo: string, target: string, deadlineMs: number): Promise<boolean> {

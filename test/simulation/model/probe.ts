@@ -76,6 +76,13 @@ export class ProbeModel implements Probe {
     );
   }
 
+  probeStandby(voter: string, conninfo: string, deadlineMs: number): void {
+    const emit = (passed: boolean) => this.#emit({ kind: 'standby-probe', voter, passed });
+    const standby = this.#host.server.around.serverNamed(targetOf(conninfo).host);
+    if (standby === undefined) emit(false);
+    else ask(this.#host, standby, deadlineMs, null, (outcome) => emit(outcome === 'answered'));
+  }
+
   probeOwn(deadlineMs: number): void {
     const { server } = this.#host;
     ask(this.#host, server, deadlineMs, null, (outcome) =>

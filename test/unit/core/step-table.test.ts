@@ -160,6 +160,8 @@ const events: readonly KeeperEvent[] = [
   ...[true, false, null].map((sees): KeeperEvent => ({ kind: 'indirect-answer', via: 'n3', round: 1, sees })),
   ...[true, false].flatMap((ok): KeeperEvent[] => [
     { kind: 'own-probe', alive: ok },
+    { kind: 'own-probe', alive: ok, internalError: 'x' },
+    { kind: 'standby-probe', voter: 'n2', passed: ok },
     { kind: 'server-retired', ok, detail: 'x' },
     { kind: 'server-started', ok, detail: 'x' },
     { kind: 'server-rejoined', ok, detail: 'x' },

@@ -1,7 +1,7 @@
 /** Servers that this host, or another node, cannot reach. Pure. */
 
 import type { Voter } from '../../../core/model/types.js';
-import type { Failure } from '../../../postgres/client/failure.js';
+import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import type { Reach } from '../../cluster/server-facts.js';
 import { failureText } from '../../connection/failure-text.js';
@@ -35,10 +35,16 @@ function silentFinding({ name, kind }: Voter, failure: Failure, reach: readonly 
     unreachable,
     name,
     `cannot be reached from here${nor}: ${failureText(failure)}`,
-    failure.kind === 'auth'
-      ? `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`
-      : `start that server, or if it has moved, correct its conninfo in pgkeeper.${kind}_info`,
+    fixOf(kind, failure),
   );
+}
+
+function fixOf(kind: Voter['kind'], failure: Failure): string {
+  if (failure.kind === 'auth')
+    return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`;
+  return speaksProtocol(failure.kind)
+    ? 'that server runs, but gave no session; if that lasts, see its log'
+    : `start that server, or if it has moved, correct its conninfo in pgkeeper.${kind}_info`;
 }
 
 function oneWayFinding({ from, to, problem }: Reach): Finding {
