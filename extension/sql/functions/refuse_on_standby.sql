@@ -1,5 +1,5 @@
--- Raises an error on a standby, and names the master. The pgkeeper command recognises this message by its
--- ending.
+-- Raises an error on a standby, and names the master. The pgkeeper command recognises this error by the
+-- function's name in its context.
 
 create function pgkeeper.refuse_on_standby(what text) returns void
 language plpgsql stable

@@ -13,7 +13,7 @@ import {
   type Session,
   withSession,
 } from '../connection/session.js';
-import { sqlFailure } from '../connection/sql-failure.js';
+import { StandbyRefusal, sqlFailure } from '../connection/sql-failure.js';
 import { shellWord } from '../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { say } from '../terminal/output.js';
@@ -28,7 +28,7 @@ type Work<T> = (session: Session) => Promise<T>;
  * so the cluster is polled for the current master.
  */
 export function isRefusal(error: unknown): boolean {
-  return error instanceof CommandFailure && /: this server is a standby$/.test(error.message);
+  return error instanceof StandbyRefusal;
 }
 
 export interface OnMasterOptions {
@@ -90,10 +90,8 @@ export function refuseUnregistered(cluster: ClusterPoll, asked: Answered, comman
   const { startedAt } = asked.observation;
   const servers = [...cluster.nodes, ...(cluster.replicas ?? [])];
   if (servers.some((node) => answered(node)?.observation.startedAt === startedAt)) return;
-  const { exitCode, message, hints } = notOnStandby(cluster, command);
-  throw new CommandFailure(exitCode, message, [
+  throw notOnStandby(cluster, command, [
     "This server is not one of that master's registered nodes. It may be a copy that was restored from a backup.",
-    ...hints,
   ]);
 }
 
@@ -121,22 +119,24 @@ async function runOrExplain<T>(standby: Session, run: Work<T>, cluster: ClusterP
 }
 
 function loginFailure(cluster: ClusterPoll, failure: ConnectionFailure): CommandFailure {
-  const { exitCode, message, hints } = notOnStandby(cluster, ownCall().command);
-  return new CommandFailure(exitCode, message, [
+  return notOnStandby(cluster, ownCall().command, [
     `The login on the master failed: ${failure.message}`,
     ...failure.hints,
-    ...hints,
   ]);
 }
 
-export function notOnStandby({ registry, nodes }: ClusterPoll, command: string): CommandFailure {
+export function notOnStandby(
+  { registry, nodes }: ClusterPoll,
+  command: string,
+  hints: readonly string[] = [],
+): CommandFailure {
   const last = nodes.find(({ voter }) => voter.name === registry.master);
   if (last?.poll.kind === 'answered' && !last.poll.observation.inRecovery) {
     const conninfo = withoutSecrets(last.voter.conninfo);
-    return new CommandFailure(
+    return new StandbyRefusal(
       exitCodes.refused,
       `run this on the master, which is "${last.voter.name}": this server is a standby`,
-      [`From here: pgkeeper ${command} ... -d ${shellWord(conninfo)}`],
+      [...hints, `From here: pgkeeper ${command} ... -d ${shellWord(conninfo)}`],
     );
   }
   const why =
@@ -145,6 +145,7 @@ export function notOnStandby({ registry, nodes }: ClusterPoll, command: string):
     exitCodes.refused,
     `no master is reachable from this host: the last master, ${registry.master}, ${why}`,
     [
+      ...hints,
       'pgkeeper explain shows which node would be promoted, and what blocks it.',
       'If the missing nodes are permanently lost: pgkeeper failover NODE',
     ],

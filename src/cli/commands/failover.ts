@@ -51,11 +51,13 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   const node = standbyNamed(cluster, target);
   const outlook = outlookOf(cluster, node);
   if (options.json !== true) for (const line of linesOf(outlook)) say(line);
+  if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(outlook))
+    say(`warning: ${target} is in maintenance`);
   if (options.dryRun === true) {
     if (options.json === true) printJson(failoverJson(outlook));
     return exitCodes.done;
   }
-  refuseMaintenance(cluster, target, options);
+  refuseMaintenance(outlook, options);
   refuseObstacles(outlook, options);
   if (outlook.needs_acceptance && options.acceptDataLoss !== true)
     throw new CommandFailure(
@@ -93,15 +95,19 @@ export function failoverJson({
   return { ...outlook, blocked_by: blockers.map(({ text }) => text) };
 }
 
+function isBlockedByMaintenance({ blockers }: Outlook): boolean {
+  return blockers.some(({ code }) => code === 'maintenance');
+}
+
 /** Only a master can end a maintenance, so the refusal needs a way out. Scripts have used --accept-data-loss for it. */
 export function refuseMaintenance(
-  { registry }: ClusterPoll,
-  target: string,
+  outlook: Outlook,
   { despiteMaintenance, acceptDataLoss }: Partial<FailoverOptions>,
 ): void {
-  if (!isInMaintenance(registry, target) || despiteMaintenance === true || acceptDataLoss === true) return;
+  const { target } = outlook;
+  if (!isBlockedByMaintenance(outlook) || despiteMaintenance === true || acceptDataLoss === true) return;
   throw new CommandFailure(exitCodes.refused, `${target} is not promoted: it is in maintenance`, [
-    'Choose another node: pgkeeper explain ranks them.',
+    'pgkeeper explain shows why no other node can be promoted.',
     `If nobody works on its server: pgkeeper failover ${target} --despite-maintenance`,
   ]);
 }

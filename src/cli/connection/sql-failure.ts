@@ -33,9 +33,14 @@ export const installHint =
 
 const missingObject: ReadonlySet<string> = new Set(['3F000', '42P01', '42883']);
 
+/** The work was refused because its server is a standby. The master would take it. */
+export class StandbyRefusal extends CommandFailure {}
+
 export function sqlFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;
-  const { code, detail, hint } = error as { code?: unknown; detail?: unknown; hint?: unknown };
+  const { code, detail, hint, where } = error as Partial<
+    Record<'code' | 'detail' | 'hint' | 'where', unknown>
+  >;
   const sqlState = typeof code === 'string' ? code : '';
   const { kind, message } = classifyFailure(error);
   const hints = [detail, hint]
@@ -51,5 +56,7 @@ export function sqlFailure(error: unknown): CommandFailure {
   // Functions that query another server bring their own hint about the privilege that is missing there.
   if (kind === 'privilege' && hints.length === 0) hints.push(grantsHint);
   const exitCode = kind === 'timeout' && sqlState === '' ? exitCodes.timeout : exitCodeOf(sqlState);
-  return new CommandFailure(exitCode, asCommandAdvice(message), hints);
+  // The context of an error names the function that raised it, in any language.
+  const Kind = /\brefuse_on_standby\(/.test(String(where)) ? StandbyRefusal : CommandFailure;
+  return new Kind(exitCode, asCommandAdvice(message), hints);
 }

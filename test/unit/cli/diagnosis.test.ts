@@ -31,15 +31,16 @@ test('a failover to a node with priority 0 needs no consent to a loss, whatever 
   assert.equal(outlook.needs_acceptance, false);
 });
 
-test('a failover to a node in maintenance is refused, unless the operator insists', () => {
+test('a node in maintenance is the last resort of a failover only if the operator insists', () => {
   const nodes = registry.nodes.map((node) => ({ ...node, maintenance: node.name === 'n2' }));
-  const cluster = clusterOf({ n1: lost }, { nodes });
-  assert.throws(() => refuseMaintenance(cluster, 'n2', {}), /n2 is not promoted: it is in maintenance/);
-  const { blockers, needs_acceptance: needsAcceptance } = outlookOf(cluster, n2Of(cluster));
-  assert.deepEqual([blockers.map(({ code }) => code), needsAcceptance], [['maintenance'], false]);
-  refuseMaintenance(cluster, 'n3', {});
-  refuseMaintenance(cluster, 'n2', { despiteMaintenance: true });
-  refuseMaintenance(cluster, 'n2', { acceptDataLoss: true });
+  const cluster = clusterOf({ n1: lost, n3: { state: null } }, { nodes });
+  const outlook = outlookOf(cluster, n2Of(cluster));
+  assert.equal(outlook.needs_acceptance, false);
+  assert.throws(() => refuseMaintenance(outlook, {}), /n2 is not promoted: it is in maintenance/);
+  refuseMaintenance(outlook, { despiteMaintenance: true });
+  refuseMaintenance(outlook, { acceptDataLoss: true });
+  const withChoice = clusterOf({ n1: lost }, { nodes });
+  assert.deepEqual(outlookOf(withChoice, n2Of(withChoice)).blockers, [], 'as in release 0.3.0');
 });
 
 test("status, check, the dashboard and a dry run of switchover show PostgreSQL's error for a standby that does not stream", () => {

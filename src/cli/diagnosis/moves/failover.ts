@@ -5,7 +5,7 @@ import { isInMaintenance, pauseOf } from '../../../core/model/plan.js';
 import type { ClusterPoll, NodePoll } from '../../cluster/cluster-poll.js';
 import { answered, answerOf } from '../../cluster/cluster-poll.js';
 import { durabilityOf } from '../../cluster/durability.js';
-import type { Blocker } from '../forecast/forecast.js';
+import type { Blocker, Forecast } from '../forecast/forecast.js';
 import { forecastOf } from '../forecast/forecast.js';
 import { missingCommitsText } from '../forecast/missing-commits.js';
 import type { Obstacle } from '../forecast/obstacles.js';
@@ -72,7 +72,7 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
     blockers: [
       ...obstacles.map(({ text }): Blocker => ({ code: 'obstacle', text })),
       ...forecast.blockers.filter(({ code }) => code !== 'obstacle'),
-      ...maintenanceBlockers(cluster, node.voter.name),
+      ...maintenanceBlockers(cluster, forecast, node.voter.name),
     ],
     obstacles,
     lacks_commits: lacksCommits,
@@ -83,7 +83,16 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
   };
 }
 
-function maintenanceBlockers({ registry }: ClusterPoll, target: string): readonly Blocker[] {
+/**
+ * An operator who passes over a node that may be promoted has chosen the target on purpose. Scripts rely on that
+ * failover, so the maintenance then gets only a warning.
+ */
+function maintenanceBlockers(
+  { registry }: ClusterPoll,
+  { blockers }: Forecast,
+  target: string,
+): readonly Blocker[] {
+  if (!blockers.some(({ code }) => code === 'no-candidate')) return [];
   const text = `${target} is in maintenance, so its promotion needs --despite-maintenance`;
   return isInMaintenance(registry, target) ? [{ code: 'maintenance', text }] : [];
 }

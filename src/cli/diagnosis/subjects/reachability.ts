@@ -7,6 +7,7 @@ import type { Reach } from '../../cluster/server-facts.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
+import { hostConditionsOf } from './hosts.js';
 
 const unreachable = condition('unreachable', 'problem', 'reachability');
 /** All other nodes reach the server, so only this host is affected. */
@@ -14,7 +15,7 @@ const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reach
 
 export function reachabilityFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   const silent = cluster.nodes.flatMap(({ voter, poll }) =>
-    poll.kind === 'silent' ? [silentFinding(voter, poll.failure, reach)] : [],
+    poll.kind === 'silent' ? [silentFinding(cluster, voter, poll.failure, reach)] : [],
   );
   const lost = reach.filter(({ reached, to }) => !reached && !silent.some(({ node }) => node === to));
   if (reach.length > 0 && silent.length + lost.length === 0)
@@ -22,7 +23,12 @@ export function reachabilityFindings(cluster: ClusterPoll, reach: readonly Reach
   return [...silent, ...lost.map(oneWayFinding)];
 }
 
-function silentFinding({ name, kind }: Voter, failure: Failure, reach: readonly Reach[]): Finding {
+function silentFinding(
+  cluster: ClusterPoll,
+  { name, kind }: Voter,
+  failure: Failure,
+  reach: readonly Reach[],
+): Finding {
   const asked = reach.filter(({ to }) => to === name);
   const failed = asked.filter(({ reached }) => !reached);
   const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');
@@ -35,7 +41,7 @@ function silentFinding({ name, kind }: Voter, failure: Failure, reach: readonly 
     unreachable,
     name,
     `cannot be reached from here${nor}: ${failureText(failure)}`,
-    fixOf(kind, failure),
+    hostConditionsOf(cluster, name).includes('stopped') ? 'start its unit' : fixOf(kind, failure),
   );
 }
 
