@@ -36,12 +36,14 @@ export class HostWatch {
   constructor(options: HostWatchOptions) {
     this.#options = options;
     const local = (): readonly string[] => [options.ownConninfo];
-    this.#sessions = new Map(
-      hostConditions.map((one) => [
-        one,
-        new NoticeSessions(one === 'stopped' ? options.otherConninfos : local),
-      ]),
-    );
+    const places: Readonly<Record<HostCondition, () => readonly string[]>> = {
+      // The next master must not wait for this server.
+      stopping: () => [options.ownConninfo, ...options.otherConninfos()],
+      stopped: options.otherConninfos,
+      replaced: local,
+      outside: local,
+    };
+    this.#sessions = new Map(hostConditions.map((one) => [one, new NoticeSessions(places[one])]));
   }
 
   get conditions(): readonly HostCondition[] {

@@ -315,7 +315,7 @@ export function walkNames(k: Keeper, turn: Turn, e: Election): void {
   // With sync off, the value in the operator's files applies. It may be a desired configuration that the
   // cluster state does not record yet.
   const { method } = wishFor(k, registry, e.file, e.oldMaster);
-  const names = e.sync.wished === 0 ? null : namesFor(e.sync, method, k.settings);
+  const names = e.sync.wished === 0 ? null : namesFor(e.sync, method, k);
   // A claim that needed no commit hold has not changed the setting. The master will read any value that the
   // operator has set meanwhile.
   if (names === null && e.cause === 'claim' && ownLink(k).obs?.names !== holdNames) return won(k, turn, e);

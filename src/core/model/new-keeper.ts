@@ -62,6 +62,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     lastOwnRow: null,
     namesInDoubt: true,
     safeNames: null,
+    awaitedMaster: null,
     rowInDoubt: true,
     seenMasterEpoch: -1,
     seenMasterAt: Number.NEGATIVE_INFINITY,

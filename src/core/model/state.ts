@@ -273,6 +273,8 @@ export interface Keeper {
    * rely; null = take it from the next poll.
    */
   safeNames: string | null;
+  /** The master that has just handed over to this node (replication/former-master.ts). */
+  awaitedMaster: { readonly name: string; readonly until: number } | null;
   /**
    * A write of the cluster state, by this worker or its predecessor, may have committed without an answer
    * (links/local-cluster-state.ts).

@@ -196,6 +196,8 @@ export interface Observation {
   readonly replication: readonly ReplicationRow[];
   /** This cluster's workers that have a session on that server, and how long each has been silent. */
   readonly workers: readonly WorkerTrace[];
+  /** The nodes whose workers report there that root is stopping their server, or has stopped it. */
+  readonly stopping?: readonly string[];
   /** The cluster state as that server has replayed it. For a witness: the one last written to it. */
   readonly registry: Registry | null;
   /** The cluster state could not be read. `registry` is what this worker last read from that server. */

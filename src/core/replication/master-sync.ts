@@ -167,7 +167,7 @@ function restoreNames(
   registry: Registry,
   wish: Wish,
 ): boolean {
-  const expected = namesForRow(registry, wish.method, k.settings);
+  const expected = namesForRow(registry, wish.method, k);
   if (obs.names === expected && (!k.namesInDoubt || expected === holdNames)) {
     // With sync off, the setting belongs to the operator again, as if sync had never been on.
     m.appliedNames = isManaged(registry) ? expected : null;

@@ -108,7 +108,7 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
   } else if (change.phase === 'apply' && !change.sent) {
     change.sent = send(k, turn, link, {
       kind: 'set-names',
-      names: namesFor(change.target, wish.method, k.settings),
+      names: namesFor(change.target, wish.method, k),
     });
   }
 }

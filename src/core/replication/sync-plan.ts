@@ -15,7 +15,8 @@ import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/st
 import type { SyncRow } from '../model/effects.js';
 import type { Wish, WishProblem } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
-import { type CoreSettings, holdNames, isStrict, type Registry, type Voter } from '../model/types.js';
+import { holdNames, isStrict, type Registry, type Voter } from '../model/types.js';
+import { holdsWhenAlone } from './former-master.js';
 
 export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
 
@@ -108,21 +109,21 @@ export function syncRowOf(registry: Registry): SyncRow {
 
 /**
  * The master's synchronous_standby_names for a cluster state. It is empty when sync is off or degraded, except
- * that strict mode holds the commits of a degraded cluster.
+ * that a degraded cluster holds its commits in strict mode, and right after a switchover.
  */
-export function namesFor(row: SyncRow, method: Wish['method'], settings: CoreSettings): string {
-  if (row.needed === 0) return row.wished > 0 && isStrict(settings) ? holdNames : '';
+export function namesFor(row: SyncRow, method: Wish['method'], k: Keeper): string {
+  if (row.needed === 0) return row.wished > 0 && holdsWhenAlone(k) ? holdNames : '';
   return formatStandbyNames({ method, needed: row.needed, names: row.members });
 }
 
 /** A cache for namesForRow, which a master calls in every step. */
 const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; readonly names: string }>();
 
-export function namesForRow(registry: Registry, method: Wish['method'], settings: CoreSettings): string {
-  if (registry.syncNeeded === 0) return namesFor(syncRowOf(registry), method, settings);
+export function namesForRow(registry: Registry, method: Wish['method'], k: Keeper): string {
+  if (registry.syncNeeded === 0) return namesFor(syncRowOf(registry), method, k);
   const known = namesOfRow.get(registry);
   if (known?.method === method) return known.names;
-  const names = namesFor(syncRowOf(registry), method, settings);
+  const names = namesFor(syncRowOf(registry), method, k);
   namesOfRow.set(registry, { method, names });
   return names;
 }

@@ -24,6 +24,7 @@ import { handoverIn, isInMaintenance, priorityOf } from '../model/plan.js';
 import type { Keeper, Standby } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Observation } from '../model/types.js';
 import { enterDown } from '../own-server/own-server.js';
+import { awaitFormerMaster } from '../replication/former-master.js';
 import { isVoter } from '../replication/membership.js';
 import { comeBack } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
@@ -89,6 +90,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     if (ownPriority(k) === 0 || !due(k, turn, role.suspectAfter)) return;
     role.suspicion = null;
     note(k, turn, 'handover-received', { master: k.registry.master ?? '-' });
+    awaitFormerMaster(k);
     return startElection(k, turn, 'failover', null, k.now);
   }
   watchMaster(k, turn, role);

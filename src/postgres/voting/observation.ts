@@ -45,6 +45,11 @@ export const workersSql = (pattern: string): string => `(select json_agg(json_bu
     from pg_stat_activity a, substring(a.application_name from ${pattern}) as w(name) where w.name is not null
       and ${isWorkerSql})`;
 
+/** The nodes with the host condition `stopping` or `stopped` (reports/host-notices.ts). */
+const stoppingSql = `(select json_agg(split_part(a.application_name, ' ', 4)
+    || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end)
+    from pg_stat_activity a where starts_with(a.application_name, 'pgkeeper host stopp') and ${isWorkerSql})`;
+
 /**
  * Whether an operator's session asks to end the pause (functions/resume.sql). Checked only on a standby,
  * during a pause.
@@ -122,6 +127,7 @@ select set_config('application_name', $1, false),
   (select json_agg(json_build_object('name', application_name, 'state', state, 'sent', sent_lsn::text, 'flush', flush_lsn::text,
     'replay', replay_lsn::text, 'priority', sync_priority)) from pg_stat_replication) as replication,
   ${workersSql("'^pgk \\S+ (.*)$'")} as workers,
+  ${stoppingSql} as stopping,
   ${withRegistry ? overruledSql : 'false'} as overruled,
   ${withRegistry ? "(select json_build_object('epoch', epoch, 'version', version, 'promotionId', promotion_id, 'promotions', promotions, 'systemIdentifier', system_identifier, 'master', master, 'syncWish', sync_wish, 'syncMembers', sync_members, 'syncNeeded', sync_needed, 'syncWished', sync_wished, 'voters', voters, 'nodes', nodes) from pgkeeper.cluster_state)" : 'null::json'} as registry
 from (select pg_is_in_recovery() as recovering offset 0) r`;
@@ -168,6 +174,7 @@ export interface ObservationRow {
       }[]
     | null;
   readonly workers: readonly WorkerTrace[] | null;
+  readonly stopping: readonly string[] | null;
   readonly overruled: boolean;
   readonly registry: RegistryJson | null;
 }
@@ -249,6 +256,7 @@ export function observationOf(row: ObservationRow): Observation {
     leaseTtlMs: shown?.leaseTtlMs,
     replication: replicationOf(row.replication),
     workers: row.workers ?? [],
+    ...(row.stopping ? { stopping: row.stopping } : {}),
     overruled: row.overruled,
     registry: registryOf(row.registry),
     gate: row.gate_state && row.gate_run ? { state: row.gate_state, run: row.gate_run } : undefined,

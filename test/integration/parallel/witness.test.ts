@@ -2,12 +2,17 @@
  * Two nodes and a witness, so the majority rules apply in full. The witness is an ordinary server that can
  * serve other clusters too.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { witnessLeftovers } from '../../../src/cli/commands/setup/saved-registry.js';
-import { makeServers } from '../../../src/testbed/cluster.js';
+import { holdNames } from '../../../src/core/model/types.js';
+import { hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
+import { NoticeSessions } from '../../../src/postgres/reports/notice-sessions.js';
+import type { TestNode } from '../../../src/testbed/cluster.js';
+import { keeperRole, makeServers } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, startOnTerminal } from '../../support/command-line.js';
 import { FailoverCluster, registryOf, stepsOn } from '../../support/failover-cluster.js';
@@ -134,6 +139,42 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     await two.cluster.untilSettled(next.name);
     await two.untilAllVote(next.name);
   });
+
+  /** The former master's server does not come back until `work` has run on the new master. */
+  async function switchOverAnd(work: (next: TestNode) => Promise<void>): Promise<void> {
+    const [old, wall] = [await two.master(), Date.now()];
+    const next = two.cluster.nodes.find((node) => node !== old) ?? assert.fail();
+    await old.server.query('select pgkeeper.switchover($1)', [next.name]);
+    await old.worker.untilDecision('server-retired', wall);
+    old.worker.freeze();
+    try {
+      await next.worker.untilDecision('master-ready', wall);
+      await work(next);
+    } finally {
+      old.worker.thaw();
+    }
+    await two.cluster.untilSettled(next.name);
+    await two.untilAllVote(next.name);
+  }
+
+  const namesOn = async ({ server }: TestNode) =>
+    (await server.query<{ names: string }>(`select current_setting('synchronous_standby_names') as names`))[0]
+      ?.names;
+
+  step(
+    'after a switchover, commits wait for the former master, unless it is stopped on purpose',
+    async () => {
+      await switchOverAnd(async (next) => assert.notEqual(await namesOn(next), ''));
+      const { name } = await two.master();
+      const notice = new NoticeSessions(() =>
+        two.cluster.nodes.map(({ server }) => server.conninfo(keeperRole)),
+      );
+      await notice.show(hostNoticeOf('stopping', name));
+      await switchOverAnd(async (next) => assert.notEqual(await namesOn(next), holdNames)).finally(() =>
+        notice.show(null),
+      );
+    },
+  );
 
   step('a restart of the witness causes no election, and the master regains its vote', async () => {
     const master = await two.master();

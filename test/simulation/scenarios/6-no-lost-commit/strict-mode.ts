@@ -13,7 +13,7 @@ const noHold: Without = {
   rule: 'a degraded master holds its commits in strict mode',
   replacements: one(
     'core/replication/sync-plan.js',
-    "row.wished > 0 && isStrict(settings) ? holdNames : ''",
+    "row.wished > 0 && holdsWhenAlone(k) ? holdNames : ''",
     "''",
   ),
   shows: /^S6: /,
@@ -66,6 +66,19 @@ export const strictMode: readonly Scenario[] = [
       stage.untilMaster('n2');
       const commit = stage.write('n2');
       stage.until('the commit is acknowledged', () => commit.acknowledged, 30_000);
+    },
+  },
+  {
+    name: 'S2 after a switchover between two nodes, commits wait for the former master for at most T',
+    why: 'the former master is the only possible standby, and it is still starting',
+    setting: { ...pair, settings: {} },
+    script(stage) {
+      stage.at('n2', 'promoting', () => stage.powerOff('n1'));
+      insistOnSwitchover(stage, 'n2');
+      stage.untilDecided('n2', 'master-ready');
+      const commit = stage.write('n2');
+      stage.never('the commit is acknowledged at once', 5000, () => commit.acknowledged);
+      stage.until('the commit is acknowledged', () => commit.acknowledged, 11_000);
     },
   },
   {
