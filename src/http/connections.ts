@@ -5,6 +5,7 @@
  */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { strictHead } from './request-head.js';
 
 export const limits = {
   connections: 256,
@@ -52,7 +53,14 @@ export function takeOneRequest(socket: Socket, serve: (stream: Duplex) => void):
   // After a stall, timers run before sockets are read. A request that has arrived meanwhile is still served.
   const timer = setTimeout(() => setImmediate(dropIfIncomplete), limits.stepMs);
   socket.on('error', () => socket.destroy());
-  socket.once('end', dropIfIncomplete);
+  socket.once('end', () => {
+    // A client may close its side instead of sending the blank line.
+    if (head?.endsWith('\n')) {
+      serve(streamOf(head, socket));
+      head = null;
+    }
+    dropIfIncomplete();
+  });
   socket.once('close', () => clearTimeout(timer));
   socket.on('data', (chunk: Buffer) => {
     if (head === null) {
@@ -63,7 +71,7 @@ export function takeOneRequest(socket: Socket, serve: (stream: Duplex) => void):
     const text = head + chunk.toString('latin1', 0, limits.headBytes - head.length);
     const [blankLine] = /\n\r?\n/.exec(text) ?? [];
     head = blankLine === undefined && text.length < limits.headBytes ? text : null;
-    if (blankLine !== undefined) serve(streamOf(text.slice(0, text.indexOf(blankLine)) + blankLine, socket));
+    if (blankLine !== undefined) serve(streamOf(text.slice(0, text.indexOf(blankLine)), socket));
     else if (head === null) {
       socket.write(tooLarge);
       finish(socket);
@@ -87,7 +95,7 @@ function streamOf(head: string, socket: Socket): Duplex {
       done(null);
     },
   });
-  stream.push(head, 'latin1');
+  stream.push(strictHead(head), 'latin1');
   socket.once('close', () => stream.destroy());
   return stream;
 }

@@ -5,6 +5,7 @@ import * as net from 'node:net';
 import * as tls from 'node:tls';
 import { Connections, limits, takeOneRequest } from './connections.js';
 import { type CredentialFiles, type Credentials, isAuthorized, readCredentials } from './credentials.js';
+import { documentedPath } from './patroni-paths.js';
 import { type Answer, type Routes, textAnswer } from './route.js';
 
 export interface ListenerOptions extends CredentialFiles {
@@ -28,7 +29,7 @@ export async function listen(
   onError: (error: unknown) => void,
 ): Promise<Listener> {
   let credentials = await readCredentials(options);
-  // HAProxy sends no Host header unless it is told to.
+  // The parser gets no Host header: see request-head.ts.
   const parser = http.createServer({ requireHostHeader: false }, (request, response) => {
     answerOf(request, routes, credentials)
       .then((answer) => send(response, answer))
@@ -77,10 +78,11 @@ async function answerOf(
   routes: Routes,
   credentials: Credentials,
 ): Promise<Answer> {
-  if (!methods.includes(request.method ?? ''))
+  const { method = '' } = request;
+  if (!methods.includes(method))
     return withHeader(textAnswer(405, 'this listener is read-only'), 'allow', methods.join(', '));
   const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '') ?? [];
-  const route = routes.get(path.replace(/(?<=.)\/$/, ''));
+  const route = routes.get(path) ?? routes.get(documentedPath(method, path));
   if (route === undefined) return textAnswer(404, 'no such path; try /primary, /replica, /metrics or /ui');
   const hasToken = isAuthorized(credentials, request.headers.authorization);
   if (hasToken || route.isOpen) return route.answer(new URLSearchParams(query), hasToken);

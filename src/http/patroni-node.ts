@@ -31,6 +31,7 @@ export function patroniNode(
   const { server } = view;
   return {
     state: server === null ? 'stopped' : 'running',
+    ...(server === null ? {} : { postmaster_start_time: patroniTime(new Date(server.startedAt)) }),
     role: view.isPrimary ? 'primary' : server?.inRecovery === false ? 'demoted' : 'replica',
     ...(server === null ? {} : serverFacts(server, details)),
     ...(isStreaming(view) ? { replication_state: 'streaming' } : {}),
@@ -61,7 +62,6 @@ function serverFacts(server: ServerView, details: NodeDetails | null): object {
     ...(details?.pending_restart ? { pending_restart: true } : {}),
     ...(details?.replication ? { replication: details.replication } : {}),
     timeline: server.timeline,
-    postmaster_start_time: patroniTime(new Date(server.startedAt)),
     database_system_identifier: server.systemIdentifier,
     xlog: server.inRecovery
       ? {

@@ -2,10 +2,10 @@
 import type { NodeView } from '../core/node-view.js';
 import { parseSize } from '../text/setting-values.js';
 import { isStreaming, patroniNode } from './patroni-node.js';
-import { type Answer, jsonAnswer, type NodeSource, type Route, type Routes, textAnswer } from './route.js';
+import { type Answer, type NodeSource, patroniAnswer, type Route, type Routes, textAnswer } from './route.js';
 
 /** `isReplica`: the node is a replica that also meets the parameters of the request. */
-type Check = (view: NodeView, isReplica: boolean) => boolean;
+type Check = (view: NodeView, isReplica: boolean, query: URLSearchParams) => boolean;
 
 const primary: Check = ({ isPrimary }) => isPrimary;
 const replica: Check = (_, isReplica) => isReplica;
@@ -13,20 +13,26 @@ const sync: Check = (view, isReplica) => isReplica && view.sync !== null;
 const quorum: Check = (view, isReplica) => isReplica && view.sync === 'quorum';
 const orPrimary =
   (check: Check): Check =>
-  (view, isReplica) =>
-    view.isPrimary || check(view, isReplica);
+  (view, isReplica, query) =>
+    view.isPrimary || check(view, isReplica, query);
+/** Nodes have no tags, and Patroni answers 503 for a tag that is missing. It ignores an empty value. */
+const tagged =
+  (check: Check): Check =>
+  (view, isReplica, query) =>
+    check(view, isReplica, query) &&
+    ![...query].some(([key, value]) => key.startsWith('tag_') && value !== '');
 
 const checks: readonly (readonly [paths: string, check: Check])[] = [
   ['/ /primary /master /leader /read-write', primary],
   ['/standby-leader /standby_leader', () => false],
-  ['/replica', replica],
-  ['/read-only', orPrimary(replica)],
-  ['/sync /synchronous', sync],
-  ['/quorum', quorum],
-  ['/async /asynchronous', (view, isReplica) => isReplica && view.sync === null],
-  ['/read-only-sync /read-only-synchronous', orPrimary(sync)],
-  ['/read-only-quorum', orPrimary(quorum)],
-  ['/health', ({ server }) => server !== null],
+  ['/replica', tagged(replica)],
+  ['/read-only', tagged(orPrimary(replica))],
+  ['/sync /synchronous', tagged(sync)],
+  ['/quorum', tagged(quorum)],
+  ['/async /asynchronous', tagged((view, isReplica) => isReplica && view.sync === null)],
+  ['/read-only-sync /read-only-synchronous', tagged(orPrimary(sync))],
+  ['/read-only-quorum', tagged(orPrimary(quorum))],
+  ['/health', tagged(({ server }) => server !== null)],
 ];
 
 /** Patroni's default for /readiness. */
@@ -54,16 +60,14 @@ function judge(node: NodeSource, check: Check, query: URLSearchParams, isAuthori
   if (lag !== null && mostLagBytes === null)
     return textAnswer(400, 'lag must be a number of bytes, or a size such as 16kB, 100MB or 1GB');
   const view = node.view();
-  const status = check(view, view.isReplica && meets(view, query, mostLagBytes)) ? 200 : 503;
-  if (isAuthorized) return jsonAnswer(patroniNode(view, node.clusterName(), node.version), status);
+  const status = check(view, view.isReplica && meets(view, query, mostLagBytes), query) ? 200 : 503;
+  if (isAuthorized) return patroniAnswer(patroniNode(view, node.clusterName(), node.version), status);
   return textAnswer(status, status === 200 ? 'yes' : 'no');
 }
 
 function meets(view: NodeView, query: URLSearchParams, mostLagBytes: number | null): boolean {
-  // Nodes have no tags, and Patroni answers 503 for a tag that is missing.
-  if ([...query.keys()].some((key) => key.startsWith('tag_'))) return false;
   const state = query.get('replication_state');
-  if (state !== null && !(state === 'streaming' && isStreaming(view))) return false;
+  if (state && !(state === 'streaming' && isStreaming(view))) return false;
   if (mostLagBytes === null) return true;
   if (view.lagBytes === null || view.server === null) return false;
   const unreplayed = query.get('mode') === 'write' ? Number(view.server.received - view.server.replayed) : 0;

@@ -27,8 +27,16 @@ export interface NodeSource {
   readonly version: string;
 }
 
-export function jsonAnswer(value: unknown, status = 200): Answer {
-  return { status, headers: { 'content-type': 'application/json' }, body: `${JSON.stringify(value)}\n` };
+const jsonHeaders = { 'content-type': 'application/json' };
+
+export function jsonAnswer(value: unknown): Answer {
+  return { status: 200, headers: jsonHeaders, body: `${JSON.stringify(value)}\n` };
+}
+
+/** JSON with a space after each colon and comma, as Patroni writes it. Checks match such a body as text. */
+export function patroniAnswer(value: unknown, status = 200): Answer {
+  const text = JSON.stringify(value, null, 1).replace(/(,?)\n */g, (_, comma) => (comma ? ', ' : ''));
+  return { status, headers: jsonHeaders, body: `${text}\n` };
 }
 
 export function textAnswer(status: number, text: string): Answer {

@@ -22,7 +22,7 @@ export function replyOn(socket: Socket): Promise<Reply> {
     socket.on('close', () => {
       const [head = '', ...rest] = Buffer.concat(chunks).toString().split('\r\n\r\n');
       resolve({
-        status: Number(/^HTTP\/1\.1 (\d+)/.exec(head)?.[1] ?? 0),
+        status: Number(/^HTTP\/1\.[01] (\d+)/.exec(head)?.[1] ?? 0),
         head,
         body: rest.join('\r\n\r\n'),
       });

@@ -7,6 +7,7 @@ import { freePort } from '../../src/testbed/free-port.js';
 import { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { atExit } from './at-exit.js';
+import type { Address } from './http-client.js';
 import { installation } from './registry-servers.js';
 
 const host = '127.0.0.1';
@@ -19,6 +20,8 @@ export class PatroniCluster {
   readonly folder = makeTestFolder();
   /** The first one is the leader. */
   readonly servers: TestServer[] = [];
+  /** The REST API of each server. */
+  readonly apis = new Map<string, Address>();
   readonly #members: ChildProcess[] = [];
   #etcd: ChildProcess | null = null;
 
@@ -41,7 +44,9 @@ export class PatroniCluster {
         environment: { HOME: join(this.folder, name) },
       });
       this.servers.push(server);
-      const config = configOf(server, client, `${host}:${await freePort(host)}`);
+      const port = await freePort(host);
+      this.apis.set(name, { host, port });
+      const config = configOf(server, client, `${host}:${port}`);
       writeFileSync(join(server.folder, 'patroni.yml'), JSON.stringify(config));
       this.#members.push(this.#start(server.folder, 'patroni', ['patroni.yml']));
       await until(`Patroni has started ${name}`, () => server.query('select'), 90_000, 300);

@@ -2,7 +2,14 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { patroniConfig, patroniNode } from '../../http/patroni-node.js';
-import { type Answer, jsonAnswer, type Route, type Routes, textAnswer } from '../../http/route.js';
+import {
+  type Answer,
+  jsonAnswer,
+  patroniAnswer,
+  type Route,
+  type Routes,
+  textAnswer,
+} from '../../http/route.js';
 import { sharedRead } from '../../http/shared-read.js';
 import { readHistory } from '../../postgres/registry/history.js';
 import { readServerDetails } from '../../postgres/upkeep/server-details.js';
@@ -24,22 +31,25 @@ export function clusterRoutes(
 ): Routes {
   const config = () => {
     const { keepaliveTimeMs, keepaliveCount } = sources.settings();
-    return jsonAnswer(patroniConfig(sources.view(), keepaliveTimeMs, keepaliveCount));
+    return patroniAnswer(patroniConfig(sources.view(), keepaliveTimeMs, keepaliveCount));
   };
   return new Map([
-    ['/status', snapshotRoute(snapshot, statusOf)],
-    ['/cluster', snapshotRoute(snapshot, (cluster) => patroniCluster(cluster, sources.clusterName()))],
+    ['/status', snapshotRoute(snapshot, (cluster) => jsonAnswer(statusOf(cluster)))],
+    [
+      '/cluster',
+      snapshotRoute(snapshot, (cluster) => patroniAnswer(patroniCluster(cluster, sources.clusterName()))),
+    ],
     ['/patroni', nodeRoute(sources)],
     ['/history', { isOpen: false, answer: sharedRead(() => historyAnswer(servers()), snapshotKeepMs) }],
     ['/config', { isOpen: false, answer: config }],
   ]);
 }
 
-function snapshotRoute(snapshot: ClusterSnapshot, shape: (cluster: ClusterPoll) => unknown): Route {
+function snapshotRoute(snapshot: ClusterSnapshot, answerOf: (cluster: ClusterPoll) => Answer): Route {
   return {
     isOpen: false,
     answer: snapshot.shaped((latest) =>
-      latest.kind === 'none' ? textAnswer(503, latest.reason) : jsonAnswer(shape(latest.cluster)),
+      latest.kind === 'none' ? textAnswer(503, latest.reason) : answerOf(latest.cluster),
     ),
   };
 }
@@ -53,7 +63,7 @@ function nodeRoute({ view, settings, clusterName, version }: RouteSources): Rout
     isOpen: false,
     answer: async () => {
       const read = view().server === null ? null : await Promise.race([details(), delay(detailsMs, null)]);
-      return jsonAnswer(
+      return patroniAnswer(
         patroniNode(view(), clusterName(), version, read?.kind === 'read' ? read.value : null),
       );
     },
@@ -67,6 +77,6 @@ async function historyAnswer(servers: readonly NodeAddress[]): Promise<Answer> {
   if (read.kind === 'failed') return textAnswer(503, read.reason);
   const history = read.value;
   return history.kind === 'history'
-    ? jsonAnswer(patroniHistory(history.changes))
+    ? patroniAnswer(patroniHistory(history.changes))
     : textAnswer(503, history.message);
 }

@@ -7,7 +7,9 @@ import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { auditWrites, createWritesTable, Writer } from '../../../src/testbed/writer.js';
 import { pgkeeper, type Running, start } from '../../support/command-line.js';
+import { get } from '../../support/http-client.js';
 import { hasPatroni, PatroniCluster } from '../../support/patroni.js';
+import { assertAnswersAsPatroni, type Kind } from '../../support/patroni-requests.js';
 import { assertNoneLost, assertNoOverlap, withLogs } from '../../support/safety.js';
 import { skipLoudly } from '../../support/skip.js';
 
@@ -22,6 +24,18 @@ function commandsWith(words: string): readonly string[] {
 
 function valuesOn(servers: readonly TestServer[], sql: string): Promise<unknown[]> {
   return Promise.all(servers.map(async (server) => Object.values((await server.query(sql))[0] ?? {})[0]));
+}
+
+/** Proves the table with which the unit tests judge pgkeeper's listener. */
+async function askPatroni({ leader, apis }: PatroniCluster): Promise<void> {
+  const standbys = await leader.query<{ name: string; kind: Kind }>(
+    'select application_name as name, sync_state as kind from pg_stat_replication',
+  );
+  for (const { name, kind } of [{ name: leader.name, kind: 'master' } as const, ...standbys]) {
+    const api = apis.get(name) ?? assert.fail(`${name} is no member`);
+    await until(`${name} knows that it is ${kind}`, async () => (await get(api, `/${kind}`)).status === 200);
+    await assertAnswersAsPatroni(api, kind);
+  }
 }
 
 async function takeOver(patroni: PatroniCluster, workers: Running[]): Promise<void> {
@@ -63,6 +77,7 @@ test('pgkeeper takes over from Patroni without a restart, and then survives a cr
   try {
     await patroni.create();
     const { servers, leader } = patroni;
+    await context.test('Patroni agrees with the table of requests', () => askPatroni(patroni));
     await createWritesTable(leader);
     const client = new Writer({ servers, number: 0, pauseMs: 20 });
     writer = client;

@@ -73,7 +73,7 @@ test('only the first of pipelined requests is parsed', async (context) => {
 
 test('malformed and huge requests are refused, and the listener goes on', async (context) => {
   const { address, seen } = await started(context);
-  for (const bytes of ['hello\r\n\r\n', '\u0000\u00ff\r\n\r\n', requestText('/open', 'GET', 'no colon')])
+  for (const bytes of ['hello\r\n\r\n', '\u0000\u00ff\r\n\r\n', 'GET /open a HTTP/1.1\r\n\r\n'])
     assert.equal((await exchange(address, bytes)).status, 400, bytes);
   const huge = requestText('/open', 'GET', `X: ${'a'.repeat(limits.headBytes)}`);
   assert.equal((await exchange(address, huge)).status, 431);
