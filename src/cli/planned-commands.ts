@@ -1,5 +1,5 @@
 /** Declares the commands for planned work: their names, arguments and options. See program.ts. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { addConnectionOptions } from './connection/connection-options.js';
 import type { Finish } from './terminal/exit-codes.js';
 
@@ -29,6 +29,12 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .argument('[node]', 'the node to restart (default: all)');
   addConnectionOptions(restart)
     .option('--pending', 'restart only nodes on which a setting or a new program waits for a restart')
+    .option('--in-place', 'restart the master without a switchover, to keep its slots and unlogged tables')
+    .addOption(
+      new Option('--switchover', 'do not ask on a terminal if the switchover loses data').conflicts(
+        'inPlace',
+      ),
+    )
     .option('--dry-run', 'run the checks, print the order and change nothing')
     .option('--timeout <duration>', 'how long each node may take', '10min')
     .option('--json', 'print JSON')

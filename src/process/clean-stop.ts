@@ -24,7 +24,7 @@ const endBoundMs = 10_000;
  * The shutdown checkpoint waits until every logical consumer has confirmed all WAL, which some never do. After
  * this time their walsenders are terminated. The consumers get the rest from the next master.
  */
-const consumerBoundMs = 300;
+export const consumerBoundMs = 300;
 /** pg_ctl polls only ten times a second, which would lengthen the outage. */
 const pollMs = 3;
 
@@ -216,10 +216,20 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
         throw new Error(
           `${waiting} WAL files wait to be archived, which would delay the shutdown; check whether archive_command is slow or failing`,
         );
-      const { rows } = await queryWithDeadline(client, consumersSql, [], deadlineMs);
-      return rows.map(({ pid }) => Number(pid));
+      return consumersOf(client, deadlineMs);
     },
   );
+}
+
+/** The pids of the logical walsenders. Empty if the server does not answer. */
+export function logicalConsumers(conninfo: string): Promise<readonly number[]> {
+  const options = { applicationName: 'pgkeeper', connectTimeoutMs: archivePollBoundMs };
+  return withClient(conninfo, options, (client) => consumersOf(client, archivePollBoundMs)).catch(() => []);
+}
+
+async function consumersOf(client: pg.Client, deadlineMs: number): Promise<readonly number[]> {
+  const { rows } = await queryWithDeadline(client, consumersSql, [], deadlineMs);
+  return rows.map(({ pid }) => Number(pid));
 }
 
 /** Counts the .ready files. Returns 0 if this role may not list them. */

@@ -10,7 +10,13 @@ import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import { postmasterEnvironment } from './archive/archive-command.js';
 import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
-import { allowMasterAgain, type CleanStop, fencedMeanwhile, stopCleanly } from './clean-stop.js';
+import {
+  allowMasterAgain,
+  type CleanStop,
+  consumerBoundMs,
+  fencedMeanwhile,
+  stopCleanly,
+} from './clean-stop.js';
 import { changeConfiguration, tryToCreateFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
@@ -24,7 +30,7 @@ import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js
 import { dropMissingGate } from './gate-library.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
-import { endAllProcesses, endWalReceiver, serverProcesses } from './processes.js';
+import { endAllProcesses, endLogicalWalSenders, endWalReceiver, serverProcesses } from './processes.js';
 import { type CommandResult, describeFailure, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
@@ -97,8 +103,11 @@ export interface ServerControl {
   stopDirectly(boundMs: number): Promise<void>;
   /** Whether stop_command is running. */
   isStoppingByCommand(): boolean;
-  /** Stops the server and starts it in the same role, as an operator would. It never removes a fence. */
-  restart(boundMs: number): Promise<void>;
+  /**
+   * Stops the server and starts it in the same role, as an operator would. It never removes a fence.
+   * `consumers` has the pids of the logical walsenders, which are terminated if they delay the stop.
+   */
+  restart(boundMs: number, consumers?: readonly number[]): Promise<void>;
   /** Does the local WAL differ from the source's before their fork? No rewind can fix that. */
   hasOtherWal(source: string): Promise<boolean>;
   rewind(source: string): Promise<RewindOutcome>;
@@ -345,7 +354,7 @@ class LocalServerControl implements ServerControl {
     if (failure !== null) throw new Error(failure);
   }
 
-  async restart(boundMs: number): Promise<void> {
+  async restart(boundMs: number, consumers: readonly number[] = []): Promise<void> {
     const fencings = this.#fencings;
     await this.#refuseStoppedUnit();
     await learnLogFile(this.#data).catch(() => undefined);
@@ -354,7 +363,10 @@ class LocalServerControl implements ServerControl {
     const isFenced = () => this.#fencings !== fencings;
     // pg_ctl may not notice that a fenced server was killed and started again, so fencing ends the wait.
     const stopped = this.stop('fast', boundMs).then(() => true);
-    while (!(await Promise.race([stopped, delay(stopPollMs, false)])) && !isFenced());
+    const consumersEndAt = performance.now() + consumerBoundMs;
+    while (!(await Promise.race([stopped, delay(stopPollMs, false)])) && !isFenced())
+      if (consumers.length > 0 && performance.now() > consumersEndAt)
+        endLogicalWalSenders(this.#data, consumers);
     if (isFenced()) await delay(fencedStartMs);
     // The worker or a supervisor may have started the server.
     if (serverProcesses(this.#data).length > 0) return;

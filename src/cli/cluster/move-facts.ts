@@ -1,4 +1,4 @@
-/** Reads what may not survive a change of master: logical slots, and the client rules of each node. */
+/** Reads what may not survive a change of master: slots, client rules, settings, and the databases' contents. */
 
 import type { Voter } from '../../core/model/types.js';
 import { withClient } from '../../postgres/client/connect.js';
@@ -9,8 +9,10 @@ import { placeText, ruleOfRow } from '../../settings/hba/rules.js';
 import { withSession } from '../connection/session.js';
 import type { ClusterPoll } from './cluster-poll.js';
 import { answeringNodes, masterOf, pollCluster, serverPollDeadlineMs } from './cluster-poll.js';
+import { type Contents, readContents } from './database-contents.js';
 import type { LogicalCluster } from './logical-poll.js';
 import { pollLogical } from './logical-poll.js';
+import { type EquippedNode, readEquipment } from './node-equipment.js';
 
 export interface ServerRules {
   readonly rules: readonly Rule[];
@@ -22,16 +24,36 @@ export interface MoveFacts {
   readonly logical: LogicalCluster | null;
   /** By node. A node whose rules cannot be read has null. */
   readonly rules: ReadonlyMap<string, ServerRules | null>;
+  /** The nodes that answered. */
+  readonly equipped?: readonly EquippedNode[];
+  /** Null if no node answered. */
+  readonly contents?: Contents | null;
 }
 
+/** How long the databases may be searched. Writes wait during a failover, and systemd during a handover. */
+export const searchBoundsMs = { urgent: 1500, usual: 5000, thorough: 30_000 } as const;
+
 /** Never rejects, because a fact that cannot be read must not stop a move. */
-export async function pollMoveFacts(cluster: ClusterPoll): Promise<MoveFacts> {
-  const nodes = masterOf(cluster) === null ? [] : answeringNodes(cluster);
-  const [logical, rules] = await Promise.all([
+export async function pollMoveFacts(
+  cluster: ClusterPoll,
+  searchMs: number = searchBoundsMs.usual,
+): Promise<MoveFacts> {
+  const answering = answeringNodes(cluster);
+  const nodes = masterOf(cluster) === null ? [] : answering;
+  const source = answering.find(({ voter }) => voter.name === cluster.registry.master) ?? answering[0];
+  const [logical, rules, equipped, contents] = await Promise.all([
     pollLogical(cluster),
     Promise.all(nodes.map(async ({ voter }) => [voter.name, await rulesOf(voter)] as const)),
+    Promise.all(answering.map(({ voter, poll }) => readEquipment(voter, poll).catch(() => null))),
+    source === undefined ? null : readContents(source.voter.conninfo, searchMs).catch(() => null),
   ]);
-  return { cluster, logical, rules: new Map(rules) };
+  return {
+    cluster,
+    logical,
+    rules: new Map(rules),
+    equipped: equipped.filter((node) => node !== null),
+    contents,
+  };
 }
 
 function rulesOf({ conninfo }: Voter): Promise<ServerRules | null> {
@@ -46,7 +68,7 @@ function rulesOf({ conninfo }: Voter): Promise<ServerRules | null> {
  * Polls the cluster in a session of its own, because a poll that times out closes its session. Returns null for a
  * role that may request a switchover but may not poll.
  */
-export async function readMoveFacts(conninfo: string): Promise<MoveFacts | null> {
+export async function readMoveFacts(conninfo: string, searchMs?: number): Promise<MoveFacts | null> {
   const cluster = await withSession(conninfo, pollCluster).catch(() => null);
-  return cluster === null ? null : pollMoveFacts(cluster);
+  return cluster === null ? null : pollMoveFacts(cluster, searchMs);
 }

@@ -336,7 +336,7 @@ export interface ValueInForce {
  * reset_val is the value without the session's own SET. The source of such a setting is hidden, so it counts
  * as configured. pg_settings shows archive_command as "(disabled)" without archive_mode; reset_val does not.
  */
-const valuesInForceSql = `select json_object_agg(lower(name collate "C"), json_build_object(
+export const valuesInForceSql = `select json_object_agg(lower(name collate "C"), json_build_object(
     'value', coalesce(reset_val, ''), 'unit', unit, 'pendingRestart', pending_restart,
     'isConfigured', source in ('configuration file', 'command line', 'session'))) as all
   from pg_settings where context <> 'internal'`;

@@ -24,11 +24,14 @@ import {
   pollCluster,
   workerStateOf,
 } from '../cluster/cluster-poll.js';
+import { pollMoveFacts, searchBoundsMs } from '../cluster/move-facts.js';
 import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
 import { answerBoundMs, connect, withSession } from '../connection/session.js';
+import { warningText } from '../diagnosis/finding.js';
 import { forecastOf } from '../diagnosis/forecast/forecast.js';
 import type { Outlook } from '../diagnosis/moves/failover.js';
 import { outlookOf } from '../diagnosis/moves/failover.js';
+import { failoverLosses } from '../diagnosis/moves/losses.js';
 import { confirm } from '../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, say, wrapped } from '../terminal/output.js';
@@ -53,8 +56,13 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   if (options.json !== true) for (const line of linesOf(outlook)) say(line);
   if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(outlook))
     say(`warning: ${target} is in maintenance`);
+  const warnings = failoverLosses(await pollMoveFacts(cluster, searchBoundsMs.urgent), target).map(
+    warningText,
+  );
+  for (const warning of warnings) say(`warning: ${warning}`);
+  const report = { ...failoverJson(outlook), ...(warnings.length === 0 ? {} : { warnings }) };
   if (options.dryRun === true) {
-    if (options.json === true) printJson(failoverJson(outlook));
+    if (options.json === true) printJson(report);
     return exitCodes.done;
   }
   refuseMaintenance(outlook, options);
@@ -83,7 +91,7 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   } finally {
     await session.client.end().catch(() => undefined);
   }
-  if (options.json === true) printJson({ ...failoverJson(outlook), master: target });
+  if (options.json === true) printJson({ ...report, master: target });
   else print(`${target} is master.`);
   return exitCodes.done;
 }

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { openClient, queryWithDeadline } from '../../postgres/client/connect.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { messageOf } from '../../text/error-text.js';
-import { readMoveFacts } from '../cluster/move-facts.js';
+import { readMoveFacts, searchBoundsMs } from '../cluster/move-facts.js';
 import { warningText } from '../diagnosis/finding.js';
 import { switchoverLosses } from '../diagnosis/moves/switchover.js';
 import { untilFinished } from '../requests/switchover-request.js';
@@ -23,7 +23,7 @@ export async function handOver(
   if (!state().startsWith('master:')) return;
   const until = performance.now() + boundMs;
   try {
-    for (const loss of switchoverLosses(await readMoveFacts(ownConninfo), null))
+    for (const loss of switchoverLosses(await readMoveFacts(ownConninfo, searchBoundsMs.urgent), null))
       log(`warning: ${warningText(loss)}`);
     const first = await openRequest(ownConninfo);
     if (first.mine) log(`handing over before the worker stops (request ${first.id})`);

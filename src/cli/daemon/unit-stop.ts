@@ -12,7 +12,7 @@ import type { ServerUnit } from '../../process/systemd/server-unit.js';
 import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { type ClusterPoll, pollCluster } from '../cluster/cluster-poll.js';
-import { pollMoveFacts } from '../cluster/move-facts.js';
+import { pollMoveFacts, searchBoundsMs } from '../cluster/move-facts.js';
 import { type Session, withSession } from '../connection/session.js';
 import { warningText } from '../diagnosis/finding.js';
 import { handoverTarget } from '../diagnosis/moves/handover.js';
@@ -92,7 +92,7 @@ async function requestSwitchover(
 ): Promise<number> {
   const cluster = known ?? (await pollCluster(session));
   if (cluster === null) throw new Error('no node is registered');
-  const facts = await pollMoveFacts(cluster);
+  const facts = await pollMoveFacts(cluster, searchBoundsMs.urgent);
   const choice = handoverTarget(facts, settings().nodeName);
   if (choice.target === null) throw new Error(choice.why);
   for (const loss of lossesOf(facts, choice.target)) log(`warning: ${warningText(loss)}`);

@@ -16,6 +16,7 @@ import { describeAction, reconcileSlots, type SlotReport } from '../../postgres/
 import { rehearseEpoch } from '../../postgres/voting/rehearsal.js';
 import { nameThatShows } from '../../postgres/voting/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
+import { SlotMemoryFile } from '../../process/slot-memory.js';
 import type { WorkerSources } from '../../settings/cluster/trial.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
@@ -58,6 +59,7 @@ export class WorkerUpkeep {
   readonly #options: WorkerUpkeepOptions;
   readonly #session = new KeptSession('pgkeeper upkeep');
   readonly #sessionOnMaster = new KeptSession('pgkeeper upkeep');
+  readonly #slotMemory = new SlotMemoryFile(() => this.#options.settings().dataDirectory);
   readonly #archive: ArchiveUpkeep;
   readonly #logical: LogicalUpkeep;
   /** It has its own timer, and borrows the session on the local server. */
@@ -190,7 +192,13 @@ export class WorkerUpkeep {
       const isEverywhere = this.#options.slotIsEverywhere();
       const isLeftAlone = this.#view.state === 'maintenance';
       const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
-      const slots = await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs).catch(failed);
+      const slots = await reconcileSlots(
+        client,
+        this.#sessionOnMaster,
+        node,
+        this.#slotMemory,
+        deadlineMs,
+      ).catch(failed);
       this.#saySlots(slots);
       if (slots.usesLogical === true && this.#timer !== null) this.#logical.wake();
       if (isCalm(this.#view)) await this.#maintainArchive(client);
@@ -204,7 +212,7 @@ export class WorkerUpkeep {
     const node = { name, manages: false, isEverywhere: false, isLeftAlone: false };
     const conninfo = this.#options.masterConninfo();
     const tend = async () => {
-      const report = await reconcileSlots(client, this.#sessionOnMaster, node, deadlineMs);
+      const report = await reconcileSlots(client, this.#sessionOnMaster, node, this.#slotMemory, deadlineMs);
       if (report.usesLogical === true && this.#timer !== null) this.#logical.wake();
       if (conninfo !== null && this.#view.state === 'replica:streaming')
         await advanceReplicaSlot(client, { session: this.#sessionOnMaster, conninfo }, name, deadlineMs);

@@ -17,6 +17,7 @@ import { GateLink } from '../../postgres/voting/gate-link.js';
 import { PostgresNotifications } from '../../postgres/voting/notifications.js';
 import { PostgresProbe } from '../../postgres/voting/probe.js';
 import { PostgresVoterSessions } from '../../postgres/voting/voter-sessions.js';
+import { logicalConsumers } from '../../process/clean-stop.js';
 import { systemClock } from '../../process/clock.js';
 import { Disk } from '../../process/disk/disk.js';
 import { DiskProbe } from '../../process/disk/disk-probe.js';
@@ -250,7 +251,7 @@ class Daemon {
     this.#diskProbe = this.#probeOf(disk, server, emit);
     this.#restarts = new RestartService({
       view: () => this.#upkeep.view,
-      restart: () => control.restart(restartBoundMs),
+      restart: async () => control.restart(restartBoundMs, await logicalConsumers(ownConninfo)),
       stop: (endsPause) => this.#stopForCluster(endsPause),
       isReplaced: () => this.#hostWatch.conditions.includes('replaced'),
       ownConninfo: () => ownConninfo,

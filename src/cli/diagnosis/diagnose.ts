@@ -9,7 +9,7 @@ import type { Reach, ServerFacts } from '../cluster/server-facts.js';
 import type { Finding, View } from './finding.js';
 import type { Forecast } from './forecast/forecast.js';
 import { forecastOf } from './forecast/forecast.js';
-import { lossesOf } from './moves/losses.js';
+import { failoverLosses, lossFindings } from './moves/losses.js';
 import { comparisonFindings } from './prerequisites/comparison.js';
 import { clockFindings } from './subjects/clocks.js';
 import { diskFindings } from './subjects/disks.js';
@@ -71,7 +71,8 @@ export function diagnose({ cluster, servers, reach = [], following = null, moveF
       ? []
       : followingFindings(following, forecast.master_alive ? forecast.master : null)),
     ...(moveFacts === undefined ? [] : logicalFindings(moveFacts.logical)),
-    ...(moveFacts === undefined ? [] : lossesOf(moveFacts, forecast.would_promote)),
+    ...(moveFacts === undefined ? [] : failoverLosses(moveFacts, forecast.would_promote)),
+    ...(moveFacts === undefined ? [] : lossFindings(moveFacts)),
   ];
   return { cluster, forecast, findings };
 }

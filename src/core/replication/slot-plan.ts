@@ -22,6 +22,8 @@ export interface Slot {
   readonly holdsRows: boolean;
   /** null = it holds no WAL. */
   readonly restart: Lsn | null;
+  /** The application_name of the client that streams through it. */
+  readonly consumer?: string | null;
 }
 
 export interface SlotPoll {
@@ -30,6 +32,10 @@ export interface SlotPoll {
   readonly usesLogical?: boolean;
   /** Only pgkeeper's slots. */
   readonly slots: readonly Slot[];
+  /** The other physical slots (user-slot-plan.ts). */
+  readonly userSlots?: readonly Slot[];
+  /** max_slot_wal_keep_size is finite. */
+  readonly isBounded?: boolean;
   /** The flush position of each node that streams from this server, by name. */
   readonly streams: ReadonlyMap<string, Lsn>;
 }
@@ -48,8 +54,15 @@ export interface OwnSlotPoll extends SlotPoll {
 }
 
 export type SlotAction =
-  | { readonly kind: 'make' | 'drop'; readonly slot: string }
-  | { readonly kind: 'remake'; readonly slot: string; readonly since: 'lost' | 'holds-rows' }
+  | { readonly kind: 'make'; readonly slot: string; readonly holdsNoWal?: boolean }
+  | { readonly kind: 'drop'; readonly slot: string }
+  | {
+      readonly kind: 'remake';
+      readonly slot: string;
+      /** original: of a copy and its original, only one holds WAL. */
+      readonly since: 'lost' | 'holds-rows' | 'original';
+      readonly holdsNoWal?: boolean;
+    }
   | { readonly kind: 'advance'; readonly slot: string; readonly to: Lsn }
   /** primary_slot_name of this server; '' = none. */
   | { readonly kind: 'stream-by'; readonly slot: string };

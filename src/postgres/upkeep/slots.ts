@@ -1,19 +1,21 @@
 /**
- * Polls pgkeeper's replication slots on the local server, and applies the plan of
- * core/replication/slot-plan.ts. This is part of the upkeep and must not delay anything else. So every
+ * Polls the physical replication slots of the local server, and applies the plans of slot-plan.ts and
+ * user-slot-plan.ts in core/replication. This is part of the upkeep and must not delay anything else. So every
  * statement is short and has a deadline, and failures are only reported.
  */
 import type pg from 'pg';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
-import { slotPrefix } from '../../core/formats/slot-names.js';
+import { isManagedSlot } from '../../core/formats/slot-names.js';
 import {
   type OwnSlotPoll,
   planSlots,
+  type Slot,
   type SlotAction,
   type SlotNode,
   type SlotPoll,
   takesPart,
 } from '../../core/replication/slot-plan.js';
+import { planUserSlots, type UserSlotMemory } from '../../core/replication/user-slot-plan.js';
 import { messageOf } from '../../text/error-text.js';
 import { queryWithDeadline } from '../client/connect.js';
 import type { KeptSession } from '../client/kept-session.js';
@@ -29,16 +31,23 @@ export interface SlotReport {
   readonly usesLogical?: boolean;
 }
 
+export interface SlotMemoryStore {
+  read(): Promise<UserSlotMemory>;
+  write(memory: UserSlotMemory): Promise<void>;
+}
+
 const pollSql = `
 select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
   to_regclass('pgkeeper.node_info') is not null as installed, ${usesLogicalSlotsSql} as uses_logical,
   current_setting('primary_slot_name') as streams_by, current_setting('primary_conninfo') as follows,
+  current_setting('max_slot_wal_keep_size') <> '-1' as is_bounded,
   exists (select from pg_stat_wal_receiver
     where status = 'streaming' and coalesce(slot_name, '') = current_setting('primary_slot_name')) as receives,
   (select json_agg(json_build_object('name', slot_name, 'active', active, 'lost', ${lostSlot},
-      'holdsRows', xmin is not null, 'restart', restart_lsn::text))
+      'holdsRows', xmin is not null, 'restart', restart_lsn::text,
+      'consumer', (select application_name from pg_stat_replication where pid = active_pid)))
     from pg_replication_slots
-    where slot_type = 'physical' and not temporary and starts_with(slot_name::text, '${slotPrefix}')) as slots,
+    where slot_type = 'physical' and not temporary) as slots,
   (select json_agg(json_build_object('name', application_name, 'flush', flush_lsn::text))
     from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams
 from pg_control_checkpoint() c`;
@@ -51,9 +60,8 @@ interface PollRow {
   readonly streams_by: string;
   readonly follows: string;
   readonly receives: boolean;
-  readonly slots:
-    | readonly { name: string; active: boolean; lost: boolean; holdsRows: boolean; restart: string | null }[]
-    | null;
+  readonly is_bounded: boolean;
+  readonly slots: readonly (Omit<Slot, 'restart'> & { readonly restart: string | null })[] | null;
   readonly streams: readonly { name: string; flush: string }[] | null;
 }
 
@@ -71,6 +79,7 @@ export async function reconcileSlots(
   client: pg.Client,
   toMaster: KeptSession,
   node: SlotNode,
+  store: SlotMemoryStore,
   deadlineMs: number,
 ): Promise<SlotReport> {
   const row = await pollRow(client, deadlineMs);
@@ -94,7 +103,13 @@ export async function reconcileSlots(
       return null;
     });
   const done: SlotAction[] = [];
-  for (const action of planSlots(own, poll, node)) {
+  const copies = planUserSlots(own, poll, takesPart(own.nodes, node), await store.read());
+  // A copy is noted before it is made, so that a crash leaves none that is unknown.
+  await store
+    .write(copies.memory)
+    .catch((error: unknown) => failures.push(`could not note the copies of slots: ${messageOf(error)}`));
+  // The slots of the nodes come first, because max_replication_slots may not be enough for all.
+  for (const action of [...planSlots(own, poll, node), ...copies.actions]) {
     try {
       if (await perform(client, action, row, deadlineMs)) done.push(action);
     } catch (error) {
@@ -115,6 +130,7 @@ export function describeAction(action: SlotAction): string {
     case 'make':
       return `slot ${action.slot}: created`;
     case 'remake':
+      if (action.since === 'original') return `slot ${action.slot}: recreated, to match the master's slot`;
       return `slot ${action.slot}: recreated, because it ${action.since === 'lost' ? 'was lost (it held more WAL than max_slot_wal_keep_size)' : 'kept an xmin from when this server was master'}`;
     case 'drop':
       return `slot ${action.slot}: dropped`;
@@ -144,19 +160,26 @@ async function registeredReplicas(client: pg.Client, deadlineMs: number): Promis
 }
 
 function slotPollOf(row: PollRow): SlotPoll {
+  const slots = (row.slots ?? []).map((slot) => ({
+    ...slot,
+    restart: slot.restart === null ? null : parseLsn(slot.restart),
+  }));
   return {
     inRecovery: row.in_recovery,
     usesLogical: row.uses_logical,
-    slots: (row.slots ?? []).map((slot) => ({
-      ...slot,
-      restart: slot.restart === null ? null : parseLsn(slot.restart),
-    })),
+    isBounded: row.is_bounded,
+    slots: slots.filter(({ name }) => isManagedSlot(name)),
+    userSlots: slots.filter(({ name }) => !isManagedSlot(name)),
     streams: new Map((row.streams ?? []).map(({ name, flush }) => [name, parseLsn(flush)])),
   };
 }
 
+export async function pollSlots(client: pg.Client, deadlineMs: number): Promise<SlotPoll> {
+  return slotPollOf(await pollRow(client, deadlineMs));
+}
+
 function slotsOf(session: KeptSession, conninfo: string, deadlineMs: number): Promise<SlotPoll> {
-  return session.run(conninfo, deadlineMs, async (client) => slotPollOf(await pollRow(client, deadlineMs)));
+  return session.run(conninfo, deadlineMs, (client) => pollSlots(client, deadlineMs));
 }
 
 /** Returns false if the action was skipped, because the server has changed since the poll. */
@@ -169,8 +192,11 @@ async function perform(
   const run = (sql: string, values: readonly unknown[] = []) =>
     queryWithDeadline(client, sql, values, deadlineMs);
   const slot = client.escapeLiteral(action.slot);
-  const make = `select pg_create_physical_replication_slot(${slot}, true)`;
-  const drop = `select pg_drop_replication_slot(${slot})`;
+  // After a promotion, a copy is the original.
+  const guard = isManagedSlot(action.slot) ? '' : ' where pg_is_in_recovery()';
+  const reserves = !('holdsNoWal' in action && action.holdsNoWal);
+  const make = `select pg_create_physical_replication_slot(${slot}, ${reserves})${guard}`;
+  const drop = `select pg_drop_replication_slot(${slot})${guard}`;
   switch (action.kind) {
     case 'make':
       await run(make);

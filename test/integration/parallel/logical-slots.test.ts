@@ -132,6 +132,10 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     assert.match(JSON.parse((await run(master, 'explain', '--json')).out).warnings.join('\n'), named);
     const rehearsed = await run(master, 'switchover', '--dry-run');
     assert.match(rehearsed.out, named);
+    await three.untilAllVote(master.name);
+    const planned = await run(master, 'restart', '--dry-run');
+    assert.match(planned.err, named);
+    assert.match(planned.err, /With --in-place/);
     const said = await switchTo(target);
     assert.match(said, named);
     assert.doesNotMatch(said, /"(recv|sub)"/);
@@ -144,6 +148,22 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
   }
 
   if (major < 16) {
+    step('a restart in place keeps a slot, even if its consumer confirms nothing', async () => {
+      const master = three.node('n1');
+      await master.server.query(`select pg_create_logical_replication_slot('recv', 'test_decoding')`);
+      const stalled = new Receiver(three.cluster, 'recv');
+      receiver = stalled;
+      stalled.start();
+      await until('the consumer reads', () => stalled.ids.size > 0, boundMs);
+      await three.untilAllVote(master.name);
+      stalled.signal('SIGSTOP');
+      const { code, err } = await run(master, 'restart', master.name, '--in-place');
+      await stalled.stop();
+      assert.equal(code, 0, err);
+      assert.deepEqual([await three.master(), await slotsOn(master)], [master, ['recv']]);
+      await master.server.query(`select pg_drop_replication_slot('recv')`);
+    });
+
     step('the loss of a slot is named beforehand and afterwards', async () => {
       await three.untilStreamingBySlot();
       await loseSlot(three.node('n1'), three.node('n2'));

@@ -4,14 +4,21 @@
  * servers keep no WAL beyond what the slots retain.
  */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { slotNameOf } from '../../../src/core/formats/slot-names.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { pgkeeper } from '../../support/command-line.js';
-import { FailoverCluster, keepaliveMs, registryOf, stepsOn } from '../../support/failover-cluster.js';
+import { pgkeeper, startOnTerminal } from '../../support/command-line.js';
+import {
+  FailoverCluster,
+  installation,
+  keepaliveMs,
+  registryOf,
+  stepsOn,
+} from '../../support/failover-cluster.js';
 import { guardsOf } from '../../support/guards.js';
 import { startKilled } from '../../support/start-killed.js';
 
@@ -306,6 +313,136 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       await untilSlotsAreRight(master);
     },
   );
+
+  const run = (node: TestNode, ...args: readonly string[]) =>
+    pgkeeper([...args, '-d', node.server.conninfo()]);
+
+  /** The slot's restart_lsn in bytes, 0 if it holds no WAL, and null if the node lacks it. */
+  async function positionOf(slot: string, node: TestNode): Promise<number | null> {
+    const sql = `select coalesce(restart_lsn - '0/0', 0)::text as at from pg_replication_slots where slot_name = $1`;
+    const [row] = await node.server.query<{ at: string }>(sql, [slot]);
+    return row === undefined ? null : Number(row.at);
+  }
+
+  function untilAll(what: string, holds: (node: TestNode) => Promise<boolean>): Promise<unknown> {
+    return until(
+      what,
+      async () => (await Promise.all(three.cluster.nodes.map(holds))).every(Boolean),
+      boundMs,
+      200,
+    );
+  }
+
+  step(
+    "pg_receivewal goes on without a gap after a switchover, and its slot's copies go with it",
+    async () => {
+      const old = await three.master();
+      const [next, other] = nodesExcept(old) as [TestNode, TestNode];
+      await other.server.query(`select pg_create_physical_replication_slot('local', true)`);
+      await old.server.query(`select pg_create_physical_replication_slot('barman')`);
+      await untilAll('the unused slot is copied', async (node) => (await positionOf('barman', node)) === 0);
+      const folder = join(three.cluster.folder, 'received');
+      mkdirSync(folder);
+      /** Runs pg_receivewal until every node's slot has passed the segment that is being written. */
+      const receive = async (master: TestNode): Promise<void> => {
+        const args = [
+          '-d',
+          master.server.conninfo(),
+          '-D',
+          folder,
+          '--slot=barman',
+          '--synchronous',
+          '--no-loop',
+        ];
+        const receiver = spawn(join(installation.binDirectory, 'pg_receivewal'), args, { stdio: 'ignore' });
+        const ended = new Promise((resolve) => receiver.on('close', resolve));
+        try {
+          await until(
+            'the slot is used',
+            async () => Number(await positionOf('barman', master)) > 0,
+            boundMs,
+            100,
+          );
+          await writeWal(master, 1);
+          const goal = await redoOf(master);
+          await untilAll(
+            'the copies follow',
+            async (node) => Number(await positionOf('barman', node)) >= goal,
+          );
+        } finally {
+          receiver.kill('SIGINT');
+          await ended;
+        }
+      };
+      await receive(old);
+      await writeWal(old, 3);
+      const moved = await run(old, 'switchover', next.name);
+      assert.equal(moved.code, 0, moved.err);
+      assert.doesNotMatch(moved.err, /barman/);
+      await three.cluster.untilSettled(next.name);
+      await writeWal(next, 1);
+      await receive(next);
+      const numbers = readdirSync(folder)
+        .filter((name) => /^[0-9A-F]{24}$/.test(name))
+        .map((name) => Number.parseInt(name.slice(16), 16))
+        .sort((a, b) => a - b);
+      assert.ok(numbers.length >= 5, String(numbers));
+      assert.deepEqual(
+        numbers,
+        numbers.map((_, i) => (numbers[0] ?? 0) + i),
+      );
+
+      await other.worker.stop();
+      await next.server.query(`select pg_drop_replication_slot('barman')`);
+      other.worker.start();
+      await untilAll('the copies are gone', async (node) => (await positionOf('barman', node)) === null);
+      const left = new RegExp(`${other.name}: the physical slot "local" of this standby is unused`);
+      assert.match((await run(next, 'check')).out, left);
+      await other.server.query(`select pg_drop_replication_slot('local')`);
+      await three.cluster.untilSettled(next.name);
+    },
+  );
+
+  step('the commands name what a change of master would lose, and a restart in place keeps it', async () => {
+    const master = await three.master();
+    await master.server.query('create database "my shop"');
+    const shop = await master.server.connect('postgres', 'my shop');
+    await shop.query(`create unlogged table "Cart" (id serial); insert into "Cart" default values;
+      create subscription "Feed" connection 'dbname=none' publication p with (connect = false);
+      alter database "my shop" set synchronous_commit = 'Local'`);
+    await shop.end();
+    const unlogged = /database "my shop" would be reset by a change of master.*: public\."Cart"(;|$)/m;
+    const inFailover = [
+      /ALTER SUBSCRIPTION "Feed" SET \(synchronous_commit = on\);/,
+      /ALTER DATABASE "my shop" RESET synchronous_commit;/,
+    ];
+    const checked = await run(master, 'check', '--json');
+    assert.equal(checked.code, 0, checked.out);
+    const findings: readonly { text: string; mend: string }[] = JSON.parse(checked.out).findings;
+    const warningsOf = async (...args: readonly string[]): Promise<string> =>
+      JSON.parse((await run(master, ...args, '--json')).out).warnings.join('\n');
+    for (const text of [
+      findings.map(({ text, mend }) => `${text}; ${mend}`).join('\n'),
+      await warningsOf('explain'),
+    ])
+      for (const loss of [unlogged, ...inFailover]) assert.match(text, loss);
+    assert.match(await warningsOf('switchover', '--dry-run'), unlogged);
+    const planned = await run(master, 'restart', '--dry-run');
+    assert.match(planned.err, unlogged);
+    assert.match(planned.err, /With --in-place/);
+
+    const restart = startOnTerminal(['restart', master.name, '-d', master.server.conninfo()]);
+    await until('the command asks', () => restart.out().includes('[y/N]'), boundMs);
+    restart.child.stdin?.write('y\n');
+    assert.equal(await restart.ended, 0, restart.out());
+    assert.equal(await three.master(), master);
+    const again = await master.server.connect('postgres', 'my shop');
+    assert.equal((await again.query('select from "Cart"')).rows.length, 1);
+    await again.query('alter subscription "Feed" set (slot_name = none)');
+    await again.query('drop subscription "Feed"');
+    await again.end();
+    await master.server.query('drop database "my shop" with (force)');
+  });
 
   step(
     'manage_slots = off drops the slots, and a user-defined slot stays in use when it is on again',

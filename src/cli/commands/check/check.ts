@@ -5,7 +5,7 @@ import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../se
 import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
 import { pollFollowing } from '../../cluster/following-probe.js';
 import { tryLogicalPoll } from '../../cluster/logical-poll.js';
-import { pollMoveFacts } from '../../cluster/move-facts.js';
+import { pollMoveFacts, searchBoundsMs } from '../../cluster/move-facts.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import type { ServerContext } from '../../cluster/server-facts.js';
 import { conninfoReaders, factsOf, type ServerFacts } from '../../cluster/server-facts.js';
@@ -126,7 +126,8 @@ async function withClusterFindings(
   { facts: servers, reach }: Peers,
 ): Promise<readonly Finding[]> {
   const following = await pollFollowing(cluster, postmaster === null ? null : facts.name);
-  const diagnosis = diagnose({ cluster, servers, reach, following, moveFacts: await pollMoveFacts(cluster) });
+  const moveFacts = await pollMoveFacts(cluster, searchBoundsMs.thorough);
+  const diagnosis = diagnose({ cluster, servers, reach, following, moveFacts });
   const diagnosed = findingsFor('check', diagnosis);
   const master = servers.find(({ inRecovery }) => !inRecovery);
   const found = [

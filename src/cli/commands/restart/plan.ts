@@ -8,6 +8,7 @@ import { pollMoveFacts } from '../../cluster/move-facts.js';
 import { notOnStandby } from '../../cluster/on-master.js';
 import type { Session } from '../../connection/session.js';
 import { warningText } from '../../diagnosis/finding.js';
+import type { Loss } from '../../diagnosis/moves/loss.js';
 import { lossesOf } from '../../diagnosis/moves/losses.js';
 import {
   commitsWaitFor,
@@ -31,6 +32,8 @@ export interface Selection {
   /** Null selects all nodes. */
   readonly node: string | null;
   readonly onlyPending: boolean;
+  /** The master restarts without a switchover. */
+  readonly inPlace: boolean;
 }
 
 export interface Plan {
@@ -38,6 +41,8 @@ export interface Plan {
   readonly steps: readonly Step[];
   readonly skipped: readonly { readonly node: string; readonly why: string }[];
   readonly warnings: readonly string[];
+  /** The switchover would lose data that a restart in place keeps. */
+  readonly losesData: boolean;
   /** Of each running node. */
   readonly configurations: ReadonlyMap<string, Configuration>;
   /** The nodes whose program was replaced on disk. */
@@ -70,12 +75,14 @@ export async function planRestart(session: Session, selection: Selection): Promi
   });
   const selected = wanted.filter((name) => !skipped.some(({ node }) => node === name));
   refuseUnfitNodes(cluster, selected, configurations);
-  const steps = orderOf(cluster, selected, configurations);
+  const steps = orderOf(cluster, selected, configurations, selection.inPlace);
   if (selected.includes(master)) await refuseLowReplicas(cluster, configurations.get(master)?.next ?? {});
   await refuseUnfitSteps(cluster, steps, nodes);
   const replaced = selected.filter((name) => isReplaced(cluster, name));
-  const warnings = [...warningsOf(cluster, steps), ...(await lossWarnings(cluster, steps))];
-  return { master, steps, skipped, warnings, configurations, replaced, nodes };
+  const losses = await lossesIn(cluster, steps);
+  const warnings = [...warningsOf(cluster, steps), ...losses.map(warningText)];
+  const losesData = losses.some(({ outlook }) => outlook !== 'curable');
+  return { master, steps, skipped, warnings, losesData, configurations, replaced, nodes };
 }
 
 function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly string[] {
@@ -150,6 +157,7 @@ function orderOf(
   cluster: ClusterPoll,
   selected: readonly string[],
   configurations: Plan['configurations'],
+  staysMaster: boolean,
 ): readonly Step[] {
   const { registry } = cluster;
   const priority = (name: string) => priorityOf(registry, name, observationOf(cluster, name)?.priority ?? 0);
@@ -158,6 +166,7 @@ function orderOf(
     ([name, { now, next, lacksPlpgsql }]): NodeFacts => ({
       name,
       lacksPlpgsql,
+      staysMaster,
       now,
       next,
       isSelected: selected.includes(name),
@@ -213,7 +222,7 @@ function warningsOf(cluster: ClusterPoll, steps: readonly Step[]): readonly stri
   ];
 }
 
-async function lossWarnings(cluster: ClusterPoll, steps: readonly Step[]): Promise<readonly string[]> {
+async function lossesIn(cluster: ClusterPoll, steps: readonly Step[]): Promise<readonly Loss[]> {
   const move = steps.find((step) => step.action === 'switchover');
-  return move === undefined ? [] : lossesOf(await pollMoveFacts(cluster), move.target).map(warningText);
+  return move === undefined ? [] : lossesOf(await pollMoveFacts(cluster), move.target);
 }

@@ -5,6 +5,7 @@ import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { masterProblem, observationOf } from '../../diagnosis/moves/readiness.js';
 import { readConfiguration } from '../../requests/pending-configuration.js';
+import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
@@ -14,6 +15,8 @@ import { StepRun } from './steps.js';
 
 export interface RestartOptions extends ConnectionOptions {
   readonly pending?: boolean;
+  readonly inPlace?: boolean;
+  readonly switchover?: boolean;
   readonly dryRun?: boolean;
   readonly timeout: string;
   readonly json?: boolean;
@@ -29,17 +32,35 @@ interface Outcome {
 
 export async function runRestart(node: string | undefined, options: RestartOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
-  const selection = { node: node ?? null, onlyPending: options.pending === true };
+  const selection = {
+    node: node ?? null,
+    onlyPending: options.pending === true,
+    inPlace: options.inPlace === true,
+  };
   const plan = await onMaster(conninfoOf(options), (session) => planRestart(session, selection));
   const isJson = options.json === true;
   for (const { node, why } of plan.skipped) say(`skipping ${node}: ${why}`);
   for (const warning of plan.warnings) say(`warning: ${warning}`);
+  if (await prefersInPlace(plan, options)) {
+    plan.nodes.end();
+    return runRestart(node, { ...options, inPlace: true });
+  }
   if (options.dryRun !== true && plan.steps.length > 0) return carryOut(plan, timeoutMs, isJson);
   const state = options.dryRun === true ? 'planned' : 'done';
   if (isJson) printJson(reportOf(plan, { state, done: 0, master: plan.master, reason: null }));
   else if (plan.steps.length === 0) print('nothing to restart');
   else for (const [i, step] of plan.steps.entries()) print(`${i + 1}. ${describe(plan, step)}`);
   return exitCodes.done;
+}
+
+/** Offers a restart in place if the switchover would lose data. Asks only a person: a script goes on. */
+async function prefersInPlace({ losesData, master }: Plan, options: RestartOptions): Promise<boolean> {
+  if (!losesData || options.switchover === true) return false;
+  say(
+    `With --in-place, ${master} stays master and keeps that. There are no writes during its restart, and a standby takes over if it is down for longer than the failover timeout.`,
+  );
+  const isWatched = process.stdout.isTTY && process.stderr.isTTY && options.json !== true;
+  return isWatched && options.dryRun !== true && agrees(`Restart ${master} in place, without a switchover?`);
 }
 
 async function carryOut(plan: Plan, timeoutMs: number, isJson: boolean): Promise<ExitCode> {

@@ -8,8 +8,9 @@ import { replicaNamed } from '../../../core/model/replicas.js';
 import { configuredStandbyNamesSql } from '../../../postgres/client/file-settings.js';
 import { migrateDown } from '../../../postgres/registry/migrations.js';
 import { installedSchema } from '../../../postgres/registry/schema-version.js';
-import { resetAwaitedSlots } from '../../../postgres/upkeep/logical-slots.js';
+import { dropOnStandby, resetAwaitedSlots } from '../../../postgres/upkeep/logical-slots.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
+import { readSlotMemory } from '../../../process/slot-memory.js';
 import { messageOf } from '../../../text/error-text.js';
 import { answered, nodeOf, pollCluster } from '../../cluster/cluster-poll.js';
 import { call } from '../../connection/call.js';
@@ -228,6 +229,7 @@ async function revokeRights({ client }: Session): Promise<void> {
 export async function resetReplication(
   session: Session,
   { isStandby }: Membership,
+  dataDirectory: string,
   timeoutMs: number,
 ): Promise<void> {
   const { client } = session;
@@ -240,6 +242,9 @@ export async function resetReplication(
     await client.query(`alter system reset ${name}`);
   await resetAwaitedSlots(client, timeoutMs);
   await client.query('select pg_reload_conf()');
+  // Nobody would advance the copies of users' slots any more.
+  for (const copy of (await readSlotMemory(dataDirectory)).copies)
+    await dropOnStandby(client, copy, timeoutMs);
   const ours = 'from pg_replication_slots where starts_with(slot_name::text, $1)';
   await waitUntil("no standby uses a slot of pgkeeper's", timeoutMs, async () => {
     await client.query(`select pg_drop_replication_slot(slot_name) ${ours} and not active`, [slotPrefix]);

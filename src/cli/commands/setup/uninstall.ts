@@ -50,6 +50,7 @@ const workerFiles = [
   'stderr',
   'boot',
   'nodes',
+  'slots',
   'handover',
   'gate',
   'hba.json',
@@ -166,7 +167,7 @@ function localSteps(
     { text: `stop the worker${units}`, run: stopWorker },
     {
       text: "reset the worker's settings, and drop its replication slots",
-      run: () => resetReplication(session, membership, timeoutMs),
+      run: () => resetReplication(session, membership, path, timeoutMs),
     },
     {
       text: `remove the pg_keeper.* settings${gate}, and the worker's files in ${path}`,

@@ -1,4 +1,4 @@
-/** Names what a switchover would lose, and first gives unfinished copies of logical slots time. */
+/** Names what a switchover would lose, and first gives unfinished copies of slots time. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { readMoveFacts } from '../../cluster/move-facts.js';
@@ -7,7 +7,6 @@ import { switchoverLosses } from '../../diagnosis/moves/switchover.js';
 import { say } from '../../terminal/output.js';
 
 const pollMs = 1000;
-const longestWaitMs = 60_000;
 
 /** `conninfo` leads to the master. The wait takes at most half of `timeoutMs`. Returns the printed warnings. */
 export async function warnOfLosses(
@@ -15,11 +14,12 @@ export async function warnOfLosses(
   target: string | null,
   timeoutMs: number,
 ): Promise<readonly string[]> {
-  const until = performance.now() + Math.min(longestWaitMs, timeoutMs / 2);
+  const started = performance.now();
   let losses = switchoverLosses(await readMoveFacts(conninfo), target);
-  const isPassing = (): boolean => losses.some(({ outlook }) => outlook === 'passing');
-  if (isPassing()) say('waiting until the target has a copy of the logical slots');
-  while (isPassing() && performance.now() + pollMs < until) {
+  const isWorthWaiting = (): boolean =>
+    losses.some(({ waitMs = 0 }) => performance.now() + pollMs < started + Math.min(waitMs, timeoutMs / 2));
+  if (isWorthWaiting()) say('waiting until the target has a copy of the replication slots');
+  while (isWorthWaiting()) {
     await delay(pollMs);
     losses = switchoverLosses(await readMoveFacts(conninfo), target);
   }

@@ -179,6 +179,7 @@ export function linesOf(outlook: Outlook): readonly string[] {
       ? `${replica} is promoted already, and will become the only node.`
       : `${replica} will be promoted, and become the only node. Its WAL ends at ${outlook.received}${commit}.`,
     `Commits that did not reach ${replica} are lost, even if they were acknowledged.`,
+    "So are the master's replication slots, and the contents of unlogged tables and sequences.",
     ...(ahead.length > 0 ? [`These replicas have more WAL: ${ahead.join(', ')}.`] : []),
     ...(unreachable.length > 0
       ? [`These replicas do not answer, and may have more WAL: ${unreachable.join(', ')}.`]

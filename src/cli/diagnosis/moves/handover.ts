@@ -6,13 +6,13 @@ import { answered, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { MoveFacts } from '../../cluster/move-facts.js';
 import { quorumOf } from '../../cluster/quorum.js';
 import { hostConditionsOf, isReplaced } from '../subjects/hosts.js';
-import type { Loss } from './losses.js';
+import type { Loss } from './loss.js';
 import { lossesOf } from './losses.js';
 import { bestOf, rehearsalOf } from './switchover.js';
 
 export type HandoverChoice = { readonly target: string } | { readonly target: null; readonly why: string };
 
-/** A final loss rules a node out. A curable one does not, because the failover that would follow has it too. */
+/** Only a lost logical slot rules a node out. For other losses, the node that has the fewest is preferred. */
 export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
   const { cluster } = facts;
   const { registry } = cluster;
@@ -33,16 +33,17 @@ export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
     const isCandidate = kind === 'node' && priority > 0 && !isInMaintenance(registry, name);
     return isCandidate && workerStateOf(cluster, name) !== null && !isReplaced(cluster, name) ? [name] : [];
   });
-  const lossesAt = (name: string): readonly Loss[] => lossesOf(facts, name);
-  const incurableAt = (name: string): readonly Loss[] =>
-    lossesAt(name).filter(({ outlook }) => outlook !== 'curable');
-  const allowed = candidates.filter((name) => incurableAt(name).length === 0);
+  const lossesAt = (name: string, rule: Loss['handover']): readonly Loss[] =>
+    lossesOf(facts, name).filter(({ handover }) => handover === rule);
+  const allowed = candidates.filter((name) => lossesAt(name, 'refuses').length === 0);
   // A node that fails a check now may pass it within seconds, as after its own restart. The worker waits for that.
   const ready = allowed.filter((name) => rehearsalOf(cluster, name).would_be_done);
-  const lossless = ready.filter((name) => lossesAt(name).length === 0);
-  const target = bestOf(cluster, lossless) ?? bestOf(cluster, ready) ?? bestOf(cluster, allowed);
+  const fewest = Math.min(...ready.map((name) => lossesAt(name, 'avoids').length));
+  const preferred = ready.filter((name) => lossesAt(name, 'avoids').length === fewest);
+  const target = bestOf(cluster, preferred) ?? bestOf(cluster, allowed);
   if (target !== null) return { target };
   return none(
-    candidates.flatMap(incurableAt)[0]?.sentence ?? 'no standby that keeps running can become master',
+    candidates.flatMap((name) => lossesAt(name, 'refuses'))[0]?.sentence ??
+      'no standby that keeps running can become master',
   );
 }

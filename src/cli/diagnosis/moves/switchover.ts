@@ -7,7 +7,7 @@ import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { MoveFacts } from '../../cluster/move-facts.js';
 import { quorumOf } from '../../cluster/quorum.js';
-import type { Loss } from './losses.js';
+import type { Loss } from './loss.js';
 import { lossesOf } from './losses.js';
 
 export interface Rehearsal {

@@ -19,17 +19,22 @@ const reportedElsewhere: readonly string[] = standbyLimits;
 export function driftFindings(servers: readonly Server[]): readonly Finding[] {
   // The master comes first, so that the fix proposes its value.
   const ordered = [...servers].sort((a, b) => Number(a.inRecovery) - Number(b.inRecovery));
-  const names = Object.keys(ordered[0]?.valuesInForce ?? {}).sort();
-  if (ordered.length < 2 || names.length === 0) return [];
-  const found = names
-    .filter((name) => !differsByNature(name) && !reportedElsewhere.includes(name))
-    .flatMap((name) => driftOf(name, ordered) ?? []);
+  if (ordered.length < 2 || Object.keys(ordered[0]?.valuesInForce ?? {}).length === 0) return [];
+  const found = driftingNames(ordered).flatMap((name) => driftOf(name, ordered) ?? []);
   return found.length > 0
     ? found
     : [about('ok', null, 'settings', "PostgreSQL's settings are the same on every node")];
 }
 
-function driftOf(name: string, servers: readonly Server[]): Finding | null {
+/** The settings of the first server that have another value on one of the others. */
+export function driftingNames(servers: readonly Omit<Server, 'inRecovery'>[]): readonly string[] {
+  return Object.keys(servers[0]?.valuesInForce ?? {})
+    .sort()
+    .filter((name) => !differsByNature(name) && !reportedElsewhere.includes(name))
+    .filter((name) => driftOf(name, servers) !== null);
+}
+
+function driftOf(name: string, servers: readonly Omit<Server, 'inRecovery'>[]): Finding | null {
   const nodesByValue = new Map<string, string[]>();
   let isConfigured = false;
   for (const server of servers) {

@@ -1,0 +1,63 @@
+/** Reads what a server has of its own, because replication does not carry it: slots, settings and libraries. */
+
+import type pg from 'pg';
+import type { Voter } from '../../core/model/types.js';
+import type { Slot } from '../../core/replication/slot-plan.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { pollSlots } from '../../postgres/upkeep/slots.js';
+import { serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
+import { type ValueInForce, valuesInForceSql } from './server-facts.js';
+import type { Answered } from './server-poll.js';
+
+export interface EquippedNode {
+  readonly name: string;
+  readonly managesSlots: boolean;
+  /** The physical slots that are not pgkeeper's. */
+  readonly userSlots: readonly Slot[];
+  /** max_slot_wal_keep_size is finite. */
+  readonly isBounded: boolean;
+  readonly freeSlots: number;
+  readonly segmentBytes: number;
+  /** The usable logical slots. */
+  readonly logicalSlots: readonly string[];
+  readonly values: Readonly<Record<string, ValueInForce>>;
+  /** The extensions whose files are installed. Null if unknown. */
+  readonly extensions: readonly string[] | null;
+  /** By database, the version of its collation in this host's library. Empty before PostgreSQL 15. */
+  readonly collations: Readonly<Record<string, string>>;
+}
+
+const equipmentSql = `select (${valuesInForceSql}) as "values",
+  current_setting('max_replication_slots')::int - (select count(*)::int from pg_replication_slots) as "freeSlots",
+  pg_size_bytes(current_setting('wal_segment_size'))::int as "segmentBytes",
+  array(select slot_name::text from pg_replication_slots
+    where slot_type = 'logical' and not temporary and wal_status <> 'lost' order by 1) as "logicalSlots"`;
+
+/** It fails on a damaged control file. */
+const extensionsSql = 'select array(select name::text from pg_available_extensions) as found';
+
+const collationsSql = `select json_strip_nulls(json_object_agg(datname, pg_database_collation_actual_version(oid))) as found
+  from pg_database where not datistemplate`;
+
+export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promise<EquippedNode> {
+  const managesSlots = settingsOfNode(poll, name).settings?.manageSlots !== false;
+  const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
+  return withClient(conninfo, options, async (client) => {
+    const { userSlots = [], isBounded = false } = await pollSlots(client, serverPollDeadlineMs);
+    const [row] = (await queryWithDeadline(client, equipmentSql, [], serverPollDeadlineMs)).rows;
+    const own = row as Pick<EquippedNode, 'values' | 'freeSlots' | 'segmentBytes' | 'logicalSlots'>;
+    const extensions = await optional<readonly string[]>(client, extensionsSql);
+    const collations =
+      poll.serverVersion >= 150_000
+        ? await optional<EquippedNode['collations']>(client, collationsSql)
+        : null;
+    return { ...own, name, managesSlots, userSlots, isBounded, extensions, collations: collations ?? {} };
+  });
+}
+
+function optional<T>(client: pg.Client, sql: string): Promise<T | null> {
+  return queryWithDeadline(client, sql, [], serverPollDeadlineMs).then(
+    ({ rows }) => rows[0]?.found as T,
+    () => null,
+  );
+}

@@ -1,0 +1,35 @@
+/** A loss: one thing that would not survive a change of master. losses.ts collects them. */
+
+import type { Advice, Finding } from '../finding.js';
+import { condition, findingOf } from '../finding.js';
+
+export interface LossKind {
+  readonly code: string;
+  readonly topic: string;
+  /** passing: the loss can be avoided by waiting. curable: it can be repaired after the move. final: it cannot. */
+  readonly outlook: 'passing' | 'curable' | 'final';
+  /** What a handover does about a node with this loss. It avoids one by preferring another node. */
+  readonly handover: 'refuses' | 'avoids' | 'ignores';
+  /** How long a switchover waits for a passing loss. */
+  readonly waitMs?: number;
+  /** `check` has a finding of its own for the cause, and so does not list the loss. */
+  readonly hasOwnCheck?: true;
+}
+
+export interface Loss extends Finding, LossKind {}
+
+/** `node` is null if the loss is the same at every target. */
+export function lossOf(kind: LossKind, node: string | null, { text, mend }: Advice): Loss {
+  return {
+    ...findingOf(condition(kind.code, 'warning', kind.topic, ['explain']), node, text, mend),
+    ...kind,
+  };
+}
+
+const mostShown = 5;
+
+/** `count` is the number of all items, if `items` has only the first ones. */
+export function someOf(items: readonly string[], count = items.length): string {
+  const shown = items.slice(0, mostShown);
+  return shown.join(', ') + (count > shown.length ? ` and ${count - shown.length} more` : '');
+}
