@@ -15,6 +15,7 @@ const versionFiles = [
   'servers/assumptions',
   'servers/gate',
   'servers/half-rewound',
+  'servers/harmful-settings',
   'servers/hba-trial',
   'servers/master-again',
   'servers/poll',

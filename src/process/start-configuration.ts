@@ -60,24 +60,31 @@ export function serverEnvironment(dataDirectory: string): Readonly<Record<string
   );
 }
 
-/**
- * The settings with which the server was last started: its command line, then its files. postmaster.opts puts
- * each argument between double quotes and escapes nothing.
- */
-export function configuredSettings(dataDirectory: string): (name: string) => string | undefined {
-  const directory = readDataDirectory(dataDirectory);
-  const entries = typeof directory === 'string' ? [] : directory.contents.entries;
-  const words = textOf(join(dataDirectory, 'postmaster.opts'))
+/** postmaster.opts puts each argument between double quotes and escapes nothing. */
+export function commandLineWords(dataDirectory: string): readonly string[] {
+  return textOf(join(dataDirectory, 'postmaster.opts'))
     .trimEnd()
     .replace(/"$/, '')
     .split(/"? "(?=-)|" "/);
-  const options = new Map(
+}
+
+/** The options of the last start that have the form -c NAME=VALUE or --NAME=VALUE. */
+export function commandLineSettings(dataDirectory: string): ReadonlyMap<string, string> {
+  const words = commandLineWords(dataDirectory);
+  return new Map(
     words.flatMap((word, i) => {
-      const [, name, value] =
+      const [, name, value = ''] =
         (words[i - 1] === '-c' ? /^([\w.-]+)=(.*)$/s : /^-[c-]([\w.-]+)=(.*)$/s).exec(word) ?? [];
       return name === undefined ? [] : [[name.toLowerCase().replaceAll('-', '_'), value] as const];
     }),
   );
+}
+
+/** The settings with which the server was last started: its command line, then its files. */
+export function configuredSettings(dataDirectory: string): (name: string) => string | undefined {
+  const directory = readDataDirectory(dataDirectory);
+  const entries = typeof directory === 'string' ? [] : directory.contents.entries;
+  const options = commandLineSettings(dataDirectory);
   return (name) => options.get(name) ?? lastValue(entries, name);
 }
 

@@ -47,6 +47,8 @@ export interface ServerContext {
 export interface ServerSlot {
   readonly name: string;
   readonly lost: boolean;
+  /** invalidation_reason. Null before PostgreSQL 17. */
+  readonly invalidation?: string | null;
   /** An unused logical slot on a standby, which PostgreSQL does not synchronize with the master. */
   readonly stranded?: boolean;
   /** Null before PostgreSQL 17. */
@@ -148,7 +150,7 @@ select current_setting('server_version') as version, current_setting('server_ver
   (select json_build_object('status', w.status, 'host', w.sender_host, 'port', w.sender_port, 'conninfo', w.conninfo)
    from pg_stat_wal_receiver w) as receiver,
   (select json_agg(json_build_object('name', application_name, 'state', state)) from pg_stat_replication) as streaming,
-  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'stranded', ${strandedSlot}, 'failover', to_jsonb(s) -> 'failover'))
+  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'invalidation', to_jsonb(s) -> 'invalidation_reason', 'stranded', ${strandedSlot}, 'failover', to_jsonb(s) -> 'failover'))
    from pg_replication_slots s where not temporary) as slots,
   case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end as replay_paused,
   current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int

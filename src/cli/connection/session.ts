@@ -70,6 +70,7 @@ const advice: Partial<Record<FailureKind, string>> = {
   auth: 'A password is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600). -W prompts for it.',
   'missing-database': 'Use -d to name the database that holds the registry.',
   'starting-up': 'The server is starting up or shutting down; try again in a moment.',
+  'shutting-down': 'The server is shutting down; try again when it is back, or connect to another node.',
   protocol: 'Is that the port of a PostgreSQL server?',
   'too-many-connections': 'Every connection slot is taken; raise max_connections or use a superuser.',
 };

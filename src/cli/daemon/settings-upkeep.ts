@@ -19,7 +19,7 @@ import {
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { standbyNames } from '../../settings/cluster/names.js';
-import { rowsForReplica } from '../../settings/cluster/replica-values.js';
+import { rowsForReplica, rowsWithoutSlotSync } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
 import {
   includeSetFile,
@@ -117,7 +117,8 @@ export class SettingsUpkeep {
     const { isReplica, settings } = this.#options;
     // A delayed replica keeps its delay when it is removed, so its feedback must stay off.
     const isRemoved = stored.isDelayed && !stored.nodes.includes(settings().nodeName);
-    const rows = isReplica() || isRemoved ? rowsForReplica(stored.rows, stored.isDelayed) : stored.rows;
+    const safe = stored.isLogical ? stored.rows : rowsWithoutSlotSync(stored.rows);
+    const rows = isReplica() || isRemoved ? rowsForReplica(safe, stored.isDelayed) : safe;
     const tables = JSON.stringify([rows, stored.trial]);
     if (tables !== this.#tables) this.#busyUntil = performance.now() + busyForMs;
     this.#tables = tables;
@@ -168,7 +169,7 @@ export class SettingsUpkeep {
     const [parameters, use] = [await readParameters(client), await readServerUse(client)];
     try {
       const directory = this.#directory();
-      return await tryChanges(changes, { directory, parameters, use, settings: settings(), sources });
+      return await tryChanges(changes, { client, directory, parameters, use, settings: settings(), sources });
     } catch (error) {
       return { problems: [`the worker could not check the change: ${messageOf(error)}`], timing: null };
     }

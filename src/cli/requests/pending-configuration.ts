@@ -46,7 +46,7 @@ const filesSql = `select ${fileSettingNameSql} as name, setting, sourcefile || '
 const settingsSql = `select name, setting, boot_val, pending_restart from pg_settings
   where pending_restart or name = any($1) order by name`;
 const hbaSql = `select 'pg_hba.conf:' || line_number || ': ' || error as error from pg_hba_file_rules
-  where error is not null`;
+  where error is not null and type is null`;
 
 export async function readConfiguration(client: pg.Client): Promise<Configuration> {
   const ask = async <Row>(sql: string, values: readonly unknown[] = []) =>
@@ -79,8 +79,12 @@ export async function readConfiguration(client: pg.Client): Promise<Configuratio
   };
 }
 
-/** pg_file_settings also reports a valid change, or a removed line, as an error if it needs a restart. */
+/**
+ * pg_file_settings also reports a valid change, or a removed line, as an error if it needs a restart. For a
+ * removed line only the text has the name.
+ */
 function errorOf({ name, setting, place, error }: FileRow, pending: readonly string[]): readonly string[] {
-  if (error === null || error.includes('without restarting') || pending.includes(name ?? '')) return [];
+  const isPending = (one: string): boolean => (place === null ? error?.includes(one) === true : one === name);
+  if (error === null || pending.some(isPending)) return [];
   return [[place, name === null ? null : `${name} = '${setting}'`, error].filter(Boolean).join(': ')];
 }

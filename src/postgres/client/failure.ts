@@ -88,12 +88,17 @@ const bySocketCode: Readonly<Record<string, FailureKind>> = {
   EPIPE: 'cut',
 };
 
+/** The word for a shutdown in each translation of PostgreSQL 15. Those in ASCII match in any encoding. */
+const shutdownWords =
+  /shutting down|herunter|\bapag|s'arr|spegnendo|nger ner|シャットダウン|ითიშება|중지|останавл|завершує|停止/;
+
 /**
- * Only the text of 57P03 tells a shutdown from a startup, so in other languages both are `starting-up`. Both
- * are signs of life, and the core also knows a shutdown by the 57P01 that ended its session.
+ * No field of 57P03 but its text tells a shutdown from a startup. A text that is not recognised counts as
+ * `starting-up`, so no message may claim a startup from that kind. Both are signs of life, and the core also
+ * knows a shutdown by the 57P01 that ended its session.
  */
 function cannotConnectNow(message: string): FailureKind {
-  return /shutting down/.test(message) ? 'shutting-down' : 'starting-up';
+  return shutdownWords.test(message) ? 'shutting-down' : 'starting-up';
 }
 
 /**

@@ -28,6 +28,8 @@ export interface StoredSettings {
   readonly replayedUntil: string | null;
   /** recovery_min_apply_delay is set. */
   readonly isDelayed: boolean;
+  /** wal_level = logical is in force. */
+  readonly isLogical: boolean;
   /** The names of the registered nodes. */
   readonly nodes: readonly string[];
 }
@@ -57,6 +59,7 @@ const storedSql = `select coalesce((select json_agg(json_build_object('name', na
     'setAt', ${timeSql('set_at')}, 'setBy', set_by) order by name) from pgkeeper.settings), '[]') as rows,
   (select to_json(t) from pgkeeper.settings_trial t limit 1) as trial, pg_conf_load_time()::text as "loadedAt",
   current_setting('recovery_min_apply_delay') <> '0' as "isDelayed", array(select name::text from pgkeeper.node_info) as nodes,
+  current_setting('wal_level') = 'logical' as "isLogical",
   case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
 
 export async function readStoredSettings(client: pg.Client): Promise<StoredSettings> {
@@ -93,6 +96,8 @@ export interface Parameter {
   readonly name: string;
   readonly context: string;
   readonly source: string;
+  /** The value in force. It has the bytes of the server's files, whatever the database's encoding is. */
+  readonly bytes: Buffer;
   /** What a number without a unit counts, such as 8kB. */
   readonly unit?: string | null;
   readonly pendingRestart: boolean;
@@ -100,7 +105,8 @@ export interface Parameter {
 
 /** By name in lower case. A few parameters, such as TimeZone, have capitals in pg_settings. */
 export async function readParameters(client: pg.Client): Promise<ReadonlyMap<string, Parameter>> {
-  const sql = `select lower(name collate "C") as name, context, source, unit, pending_restart as "pendingRestart"
+  const sql = `select lower(name collate "C") as name, context, source, unit, pending_restart as "pendingRestart",
+    decode(replace(coalesce(setting, ''), chr(92), repeat(chr(92), 2)), 'escape') as bytes
     from pg_settings`;
   return new Map((await ask<Parameter>(client, sql)).map((row) => [row.name, row]));
 }
@@ -112,15 +118,20 @@ export interface ServerUse {
   readonly nodes: number;
   readonly slots: number;
   readonly logicalSlots: number;
+  readonly origins: number;
   readonly preparedTransactions: number;
   readonly workerSessions: number;
 }
 
-const useSql = `select current_setting('server_version_num')::int / 10000 as major,
-  (select count(*)::int from pgkeeper.node_info) + (select count(*)::int from pgkeeper.replica_info) as nodes,
+/** The columns of ServerUse that need no registry. */
+export const ownUseSql = `current_setting('server_version_num')::int / 10000 as major,
   (select count(*)::int from pg_replication_slots where not temporary) as slots,
   (select count(*)::int from pg_replication_slots where slot_type = 'logical' and not temporary) as "logicalSlots",
-  (select count(*)::int from pg_prepared_xacts) as "preparedTransactions",
+  (select count(*)::int from pg_replication_origin) as origins,
+  (select count(*)::int from pg_prepared_xacts) as "preparedTransactions"`;
+
+const useSql = `select ${ownUseSql},
+  (select count(*)::int from pgkeeper.node_info) + (select count(*)::int from pgkeeper.replica_info) as nodes,
   (select count(*)::int from pg_stat_activity
    where backend_type = 'client backend' and application_name like 'pgk%') as "workerSessions"`;
 

@@ -17,14 +17,18 @@ import {
 } from '../../core/replication/slot-plan.js';
 import { planUserSlots, type UserSlotMemory } from '../../core/replication/user-slot-plan.js';
 import { messageOf } from '../../text/error-text.js';
+import { whyInvalidated } from '../../text/slot-invalidation.js';
 import { queryWithDeadline } from '../client/connect.js';
 import type { KeptSession } from '../client/kept-session.js';
 import { wholeConninfo } from '../client/node-address.js';
 import { lostSlot } from '../voting/observation.js';
 import { usesLogicalSlotsSql } from './logical-slots.js';
 
+/** `invalidation` is the invalidation_reason that the slot had. */
+type DoneAction = SlotAction & { readonly invalidation?: string | null };
+
 export interface SlotReport {
-  readonly done: readonly SlotAction[];
+  readonly done: readonly DoneAction[];
   /** Messages for the log. */
   readonly failures: readonly string[];
   /** This server or its master has logical slots, or is set up for them. */
@@ -44,9 +48,9 @@ select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
   exists (select from pg_stat_wal_receiver
     where status = 'streaming' and coalesce(slot_name, '') = current_setting('primary_slot_name')) as receives,
   (select json_agg(json_build_object('name', slot_name, 'active', active, 'lost', ${lostSlot},
-      'holdsRows', xmin is not null, 'restart', restart_lsn::text,
+      'holdsRows', xmin is not null, 'restart', restart_lsn::text, 'invalidation', to_jsonb(s) ->> 'invalidation_reason',
       'consumer', (select application_name from pg_stat_replication where pid = active_pid)))
-    from pg_replication_slots
+    from pg_replication_slots s
     where slot_type = 'physical' and not temporary) as slots,
   (select json_agg(json_build_object('name', application_name, 'flush', flush_lsn::text))
     from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams
@@ -61,7 +65,12 @@ interface PollRow {
   readonly follows: string;
   readonly receives: boolean;
   readonly is_bounded: boolean;
-  readonly slots: readonly (Omit<Slot, 'restart'> & { readonly restart: string | null })[] | null;
+  readonly slots:
+    | readonly (Omit<Slot, 'restart'> & {
+        readonly restart: string | null;
+        readonly invalidation: string | null;
+      })[]
+    | null;
   readonly streams: readonly { name: string; flush: string }[] | null;
 }
 
@@ -102,7 +111,7 @@ export async function reconcileSlots(
       failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
       return null;
     });
-  const done: SlotAction[] = [];
+  const done: DoneAction[] = [];
   const copies = planUserSlots(own, poll, takesPart(own.nodes, node), await store.read());
   // A copy is noted before it is made, so that a crash leaves none that is unknown.
   await store
@@ -111,7 +120,9 @@ export async function reconcileSlots(
   // The slots of the nodes come first, because max_replication_slots may not be enough for all.
   for (const action of [...planSlots(own, poll, node), ...copies.actions]) {
     try {
-      if (await perform(client, action, row, deadlineMs)) done.push(action);
+      const invalidation = row.slots?.find(({ name }) => name === action.slot)?.invalidation;
+      if (await perform(client, action, row, deadlineMs))
+        done.push(invalidation ? { ...action, invalidation } : action);
     } catch (error) {
       const { code } = error as { readonly code?: string };
       // A standby has started to use the slot since the poll.
@@ -125,13 +136,13 @@ export async function reconcileSlots(
 }
 
 /** For a log. */
-export function describeAction(action: SlotAction): string {
+export function describeAction(action: DoneAction): string {
   switch (action.kind) {
     case 'make':
       return `slot ${action.slot}: created`;
     case 'remake':
       if (action.since === 'original') return `slot ${action.slot}: recreated, to match the master's slot`;
-      return `slot ${action.slot}: recreated, because it ${action.since === 'lost' ? 'was lost (it held more WAL than max_slot_wal_keep_size)' : 'kept an xmin from when this server was master'}`;
+      return `slot ${action.slot}: recreated, because it ${action.since === 'lost' ? `was lost (${whyInvalidated(action.invalidation)})` : 'kept an xmin from when this server was master'}`;
     case 'drop':
       return `slot ${action.slot}: dropped`;
     case 'advance':

@@ -42,6 +42,16 @@ export function canonicalName(given: string): string {
   return definition === undefined ? name : `${keeperPrefix}${definition.name}`;
 }
 
+/** Why this setting cannot be set even for one node, or null. */
+export function reservedNameProblem(name: string): string | null {
+  if (managed.has(name)) return `${name} is managed by pgkeeper on each node, and cannot be set`;
+  if (name.startsWith('recovery_target')) return `${name} would keep a standby from following its master`;
+  if (perSession.has(name)) return `${name} belongs to one session; use SET there`;
+  return /^pg_keeper\.gate_(order|state|run|clock)$/.test(name)
+    ? `${name} belongs to the commit gate, and cannot be set; its switch is ${gateSetting}`
+    : null;
+}
+
 /** Why this setting cannot be set for the whole cluster, or null. */
 export function nameProblem(name: string): string | null {
   if (!/^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)*$/.test(name) || /^include(_dir|_if_exists)?$/.test(name))
@@ -51,12 +61,8 @@ export function nameProblem(name: string): string | null {
   if (perNode.has(name)) return `${name} belongs to one node; set it in that node's postgresql.conf`;
   if (definitionOf(name) !== undefined || keeperPrefix + name === gateSetting)
     return `PostgreSQL has no setting ${name}; do you mean ${canonicalName(keeperPrefix + name)}?`;
-  if (managed.has(name)) return `${name} is managed by pgkeeper on each node, and cannot be set`;
-  if (name.startsWith('recovery_target')) return `${name} would keep a standby from following its master`;
-  if (perSession.has(name)) return `${name} belongs to one session; use SET there`;
-  if (name === gateSetting) return null;
-  if (/^pg_keeper\.gate_(order|state|run|clock)$/.test(name))
-    return `${name} belongs to the commit gate, and cannot be set; its switch is ${gateSetting}`;
+  const reserved = reservedNameProblem(name);
+  if (reserved !== null || name === gateSetting) return reserved;
   const [, own] = /^pg_?keeper\.(.*)$/.exec(name) ?? [];
   if (own === undefined) return null;
   if (definitionOf(own) === undefined) return `there is no setting ${name}${suggestion(own, inFile)}`;

@@ -1,7 +1,8 @@
 /** A temporary folder that postgres takes for a data directory, so that it reads configuration files there. */
-import { chown, copyFile, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { chown, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { describeFailure, runProgram } from '../../process/run-command.js';
 
 /** Options for messages that a program can read. */
 export const plainMessages = [
@@ -14,7 +15,8 @@ export const plainMessages = [
 
 /** A postmaster empties pg_notify before it reads pg_hba.conf. */
 const folders = ['global', 'pg_notify'];
-const copied = ['PG_VERSION', 'global/pg_control'];
+const copyScript = 'cp -- "$1/PG_VERSION" "$2" && cp -- "$1/global/pg_control" "$2/global"';
+const deadlineMs = 20_000;
 
 /** The folder has `files` by their names, and no data. It is removed when `work` has ended. */
 export async function withScratch<T>(
@@ -26,13 +28,16 @@ export async function withScratch<T>(
   try {
     const written = { 'postgresql.auto.conf': '', ...files };
     for (const name of folders) await mkdir(join(folder, name));
-    for (const name of copied) await copyFile(join(dataDirectory, name), join(folder, name));
     for (const [name, content] of Object.entries(written)) await writeFile(join(folder, name), content);
     if (process.getuid?.() === 0) {
       const { uid, gid } = await stat(dataDirectory);
-      for (const name of [...folders, ...Object.keys(written), ...copied, '.'])
+      for (const name of [...folders, ...Object.keys(written), '.'])
         await chown(join(folder, name), uid, gid);
     }
+    // The server's user copies its own files, because root must not follow a link that this user has made.
+    const args = ['-c', copyScript, 'sh', dataDirectory, folder];
+    const copy = await runProgram('/bin/sh', args, { deadlineMs, asOwnerOf: dataDirectory });
+    if (!copy.ok) throw new Error(describeFailure('copying pg_control', copy, deadlineMs));
     return await work(folder);
   } finally {
     await rm(folder, { recursive: true, force: true });

@@ -1,14 +1,16 @@
 /**
  * Finds out whether PostgreSQL would start on this host with a configuration. It runs the server's own
- * program on a scratch directory. Every run ends before it allocates shared memory or opens a port.
+ * program on a scratch directory. No run opens a port, or allocates the configured shared memory.
  */
 import { totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { type CommandResult, runProgram } from '../../process/run-command.js';
+import { serverEnvironment } from '../../process/start-configuration.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseList } from '../../text/setting-values.js';
+import { isOn } from './needs.js';
 import { plainMessages, withScratch } from './scratch-directory.js';
 import { textIfThere } from './set-file.js';
 
@@ -29,6 +31,8 @@ const leftOut = ['data_directory', 'config_file', 'hba_file', 'ident_file', 'ext
 const lastLibrary = 'pgkeeper_end_of_trial';
 /** No socket, even if a run should get that far. */
 const fixedOptions = ['listen_addresses=', 'unix_socket_directories=', ...plainMessages];
+
+const smallServer = ['shared_preload_libraries=', 'shared_buffers=1MB', 'huge_pages=off'];
 
 /** Returns the problems; none if the server would start. */
 export function tryStart(trial: TrialStart): Promise<readonly string[]> {
@@ -55,18 +59,24 @@ async function problemsIn(folder: string, trial: TrialStart): Promise<readonly s
     runProgram(trial.postgres, [...args, '-D', folder, ...fixedOptions.flatMap((one) => ['-c', one])], {
       deadlineMs,
       asOwnerOf: trial.dataDirectory,
-      environment: { LC_ALL: 'C' },
+      environment: { ...serverEnvironment(trial.dataDirectory), LC_ALL: 'C' },
       readsAll: true,
     });
   const buffers = await run('-C', 'shared_buffers');
   if (!buffers.ok) return [failureText(buffers, folder)];
-  const loaded = await run('-c', `shared_preload_libraries=${librariesOf(trial.values)}`);
+  const loaded = await run('-c', `shared_preload_libraries=${librariesOf(trial)}`);
   if (!loaded.output.includes(lastLibrary))
     return [`the server would not start: ${failureText(loaded, folder)}`];
   const warnings = messagesOf(loaded.output).filter((line) =>
     trial.changed.some((name) => line.includes(`"${name}"`)),
   );
   if (warnings.length > 0) return warnings;
+  // PostgreSQL 14 loads its certificate only in a real start. That ends at the lack of a socket.
+  if (trial.major < 15 && isOn(trial.values, 'ssl')) {
+    const started = await run(...smallServer.flatMap((one) => ['-c', one]));
+    if (!started.output.includes('no socket created'))
+      return [`the server would not start: ${failureText(started, folder)}`];
+  }
   // PostgreSQL 14 cannot compute the whole size. There the buffers of 8 kB stand for it.
   if (trial.major < 15) return memoryProblems(lastNumber(buffers) * 8192, trial.values);
   const size = await run('-C', 'shared_memory_size');
@@ -75,7 +85,7 @@ async function problemsIn(folder: string, trial: TrialStart): Promise<readonly s
 }
 
 /** Includes the libraries that sessions load: if one is missing, nobody can connect. */
-function librariesOf(values: ReadonlyMap<string, string>): string {
+function librariesOf({ values, major, changed }: TrialStart): string {
   const listOf = (name: string) => parseList(values.get(name) ?? '').filter((one) => one !== '');
   const local = listOf('local_preload_libraries').map((one) =>
     one.includes('/') ? one : `$libdir/plugins/${one}`,
@@ -84,6 +94,8 @@ function librariesOf(values: ReadonlyMap<string, string>): string {
     ...listOf('session_preload_libraries'),
     ...local,
     ...listOf('archive_library'),
+    // From PostgreSQL 18 on, the libraries of the registry's functions are found through this path too.
+    ...(major >= 18 && changed.includes('dynamic_library_path') ? ['plpgsql', 'dblink'] : []),
     lastLibrary,
   ];
   // The server's own list stays as it was written, so that a syntax error in it shows.
@@ -119,7 +131,7 @@ async function memoryProblems(
 ): Promise<readonly string[]> {
   const need = `the server would need ${formatBytes(bytes)} of shared memory`;
   if (bytes > totalmem()) return [`${need}, and the host has ${formatBytes(totalmem())} of memory`];
-  if (!/^(on|true|yes|1)$/i.test(values.get('huge_pages') ?? '')) return [];
+  if (!isOn(values, 'huge_pages')) return [];
   const [, kilobytes] = /^Hugetlb:\s+(\d+)/m.exec(await textIfThere('/proc/meminfo')) ?? [];
   const huge = Number(kilobytes) * 1024;
   return bytes > huge ? [`${need} in huge pages, and the host has reserved ${formatBytes(huge)}`] : [];

@@ -1,24 +1,32 @@
 /** Checks a change of settings on one node: against its worker, its server's state and its host. */
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type pg from 'pg';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import type { Changes, Parameter, ServerUse } from '../../postgres/registry/cluster-settings.js';
-import { type FileEntry, readConfigurationFile } from '../../process/configuration-file.js';
+import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { parseInteger } from '../../text/setting-values.js';
+import { preloadSetting } from '../../process/gate-library.js';
+import { textOfBytes } from '../../process/raw-text.js';
+import { commandLineSettings } from '../../process/start-configuration.js';
 import { judge } from '../check.js';
 import type { LoadRequest } from '../load.js';
 import { inFile, suggestion } from '../misspellings.js';
 import type { Settings } from '../settings.js';
 import { describeSource, entriesOfEnvironment, entriesOfFile, mergeEntries } from '../sources.js';
+import { hostProblems } from './host-problems.js';
 import { changeProblems, keeperPrefix, standbyNames } from './names.js';
+import { gateProblems, unmetNeeds, useProblems, type Values } from './needs.js';
 import type { Verdict } from './report.js';
 import { setFileOf } from './set-file.js';
+import { tlsProblems } from './tls-trial.js';
 import { tryStart } from './trial-start.js';
 
 export type WorkerSources = Pick<LoadRequest, 'configFile' | 'env' | 'flags'>;
 
 export interface TrialNode {
+  /** A session on the node's server. */
+  readonly client: pg.Client;
   readonly directory: DataDirectory;
   readonly parameters: ReadonlyMap<string, Parameter>;
   readonly use: ServerUse;
@@ -29,17 +37,34 @@ export interface TrialNode {
 const refused = (problems: readonly string[]): Verdict => ({ problems, timing: null });
 
 export async function tryChanges(changes: Changes, node: TrialNode): Promise<Verdict> {
-  const { directory, use } = node;
+  const { client, directory, parameters, settings, use } = node;
   const general = changeProblems(changes);
   if (general.length > 0) return refused(general);
   const entries = entriesAfter(directory, changes);
-  const values = new Map(entries.map(({ name, value }) => [name, value]));
+  const now = new Map([...parameters].map(([name, { bytes }]) => [name, textOfBytes(bytes)]));
+  const commandLine = commandLineOf(node, now);
+  const values = new Map([...entries.map(({ name, value }) => [name, value] as const), ...commandLine]);
+  const transition = { changed: Object.keys(changes), now, next: values };
+  const server = {
+    hasChecksums: now.get('data_checksums') === 'on',
+    isLogical: now.get('wal_level') === 'logical',
+  };
   const worker = judgeWorker(changes, entries, node);
   const problems = [
     ...directory.contents.problems,
     ...(await accessProblems(directory.configFile)),
-    ...Object.entries(changes).flatMap(([name, value]) => parameterProblem(name, value, values, node) ?? []),
-    ...useProblems(changes, values, use),
+    ...Object.entries(changes).flatMap(([name, value]) =>
+      value !== null && commandLine.has(name)
+        ? `the server's command line sets ${name}, and overrides every file; start the server without it`
+        : (parameterProblem(name, value, values, node) ?? []),
+    ),
+    ...unmetNeeds(transition, server),
+    ...gateProblems(
+      commandLine.get(preloadSetting) ?? lastValue(directory.contents.entries, preloadSetting),
+      values,
+    ),
+    ...useProblems(transition, use),
+    ...(await hostProblems(transition, directory.path)),
     ...worker.problems,
   ];
   if (problems.length > 0) return refused(problems);
@@ -53,7 +78,21 @@ export async function tryChanges(changes: Changes, node: TrialNode): Promise<Ver
     values,
     changed,
   });
-  return atStart.length > 0 ? refused(atStart) : worker;
+  if (atStart.length > 0) return refused(atStart);
+  const { nodeName: name, ownConninfo } = settings;
+  const lockouts = await tlsProblems(transition, {
+    client,
+    name,
+    ownConninfo,
+    dataDirectory: directory.path,
+  });
+  return lockouts.length > 0 ? refused(lockouts) : worker;
+}
+
+/** pg_settings lacks the settings of pg_keeper, and postmaster.opts does not name that of an option such as -N. */
+function commandLineOf({ parameters, directory }: TrialNode, now: Values): Values {
+  const shown = [...now].filter(([name]) => parameters.get(name)?.source === 'command line');
+  return new Map([...shown, ...commandLineSettings(directory.path)]);
 }
 
 /** postmaster.opts begins with the program of the running server. */
@@ -107,8 +146,6 @@ function parameterProblem(
   }
   const parameter = parameters.get(name);
   if (parameter?.context === 'internal') return `${name} is read-only`;
-  if (parameter?.source === 'command line')
-    return `the server's command line sets ${name}, and overrides every file; start the server without it`;
   if (parameter !== undefined) return null;
   const [, module] = /^(\w+)\./.exec(name) ?? [];
   if (module === undefined) return `PostgreSQL has no setting ${name}${suggestion(name, inFile)}`;
@@ -119,47 +156,6 @@ function parameterProblem(
   return libraries.includes(module)
     ? null
     : `there is no setting ${name}; if it belongs to a module, add that to shared_preload_libraries in the same command`;
-}
-
-/** Values with which PostgreSQL would fail only later in its start, or would lock the cluster out. */
-export function useProblems(
-  changes: Changes,
-  values: ReadonlyMap<string, string>,
-  use: ServerUse,
-): readonly string[] {
-  const numberOf = (name: string, initial: number) => parseInteger(values.get(name) ?? '') ?? initial;
-  const reserved = numberOf('superuser_reserved_connections', 3) + numberOf('reserved_connections', 0);
-  const connections = ['max_connections', 'superuser_reserved_connections', 'reserved_connections'];
-  const minimums: readonly (readonly [
-    names: readonly string[],
-    initial: number,
-    least: number,
-    why: string,
-  ])[] = [
-    [
-      connections,
-      100,
-      reserved + use.workerSessions + 1,
-      `${reserved} connections are reserved, and pgkeeper uses ${use.workerSessions}`,
-    ],
-    [['max_wal_senders'], 10, use.nodes + 1, 'each standby needs one, and a fresh copy needs two'],
-    [['max_replication_slots'], 10, use.slots, 'the server has that many slots'],
-    [
-      ['max_prepared_transactions'],
-      0,
-      use.preparedTransactions,
-      'the server has that many prepared transactions',
-    ],
-  ];
-  const problems = minimums.flatMap(([names, initial, least, why]) => {
-    const [name = ''] = names;
-    const isChanged = names.some((one) => Object.hasOwn(changes, one));
-    return isChanged && numberOf(name, initial) < least ? [`${name} must be at least ${least}: ${why}`] : [];
-  });
-  const isLogical = values.get('wal_level')?.toLowerCase() === 'logical';
-  if (Object.hasOwn(changes, 'wal_level') && !isLogical && use.logicalSlots > 0)
-    problems.push('wal_level must stay logical: the server has a logical replication slot; drop that first');
-  return problems;
 }
 
 /** Judges the pg_keeper settings as the worker will after the reload. */

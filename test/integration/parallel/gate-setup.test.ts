@@ -114,6 +114,12 @@ test('the commit gate from init to uninstall', async (t) => {
     assert.match(out, /the server would not start again/);
   });
 
+  await step('set does not drop the module from the list', async () => {
+    const { code, err } = await onMaster('set', 'shared_preload_libraries=pg_prewarm');
+    assert.equal(code, 2, err);
+    assert.match(err, /on n1, n2: .* would lose pg_keeper, the commit gate/);
+  });
+
   await step('a closed gate is reported, and set switches it off', async () => {
     // During a pause the worker gives no further order, so the gate stays as the test leaves it.
     await succeeds(onMaster('pause'));

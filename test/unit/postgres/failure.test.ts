@@ -43,3 +43,22 @@ test("the text of a server's error does not decide its kind", () => {
   for (const message of ['timeout', 'connection closed', 'SASL', 'Verbindung beendet'])
     assert.equal(classifyFailure(Object.assign(new Error(message), { code: 'XX000' })).kind, 'other');
 });
+
+test("a shutdown is told from a startup in each of the server's languages", () => {
+  const kindOf = (message: string) =>
+    classifyFailure(Object.assign(new Error(message), { code: '57P03' })).kind;
+  for (const [stopping, starting] of [
+    ['das Datenbanksystem fährt herunter', 'das Datenbanksystem startet'],
+    ['el sistema de base de datos está apag\ufffdndose', 'el sistema de base de datos está iniciándose'],
+    ["le système de base de données s'arrête", 'le système de bases de données se lance'],
+    ['il database si sta spegnendo', 'il database si sta avviando'],
+    ['データベースシステムはシャットダウンしています', 'データベースシステムは起動処理中です'],
+    ['მონაცემთა ბაზის სისტემა ითიშება', 'მიმდინარეობს მონაცემთა ბაზის სისტემის გაშვება'],
+    ['데이터베이스 시스템이 중지 중입니다', '데이터베이스 시스템이 새로 가동 중입니다.'],
+    ['система баз данных останавливается', 'система баз данных запускается'],
+    ['databassystemet stänger ner', 'databassystemet startar upp'],
+    ['система бази даних завершує роботу', 'система бази даних запускається'],
+    ['数据库系统停止中', '数据库系统启动中'],
+  ] as const)
+    assert.deepEqual([kindOf(stopping), kindOf(starting)], ['shutting-down', 'starting-up'], stopping);
+});

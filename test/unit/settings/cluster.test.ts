@@ -25,7 +25,6 @@ import {
   unappliedRows,
   writeSetFile,
 } from '../../../src/settings/cluster/set-file.js';
-import { useProblems } from '../../../src/settings/cluster/trial.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-set-'));
 after(() => rmSync(folder, { recursive: true }));
@@ -56,19 +55,6 @@ test('names and values that no cluster can take are refused with the reason', ()
   );
   assert.deepEqual(changeProblems({ archive_command: 'PGPASSWORD="$(cat /etc/secret)" backup %p' }), []);
   assert.equal(canonicalName('PG_Keeper.Keepalives_Time'), 'pg_keeper.keepalive_time');
-});
-
-test('a limit below what the server has in use is refused, but only if the change touches it', () => {
-  const use = { major: 15, nodes: 3, slots: 2, logicalSlots: 1, preparedTransactions: 1, workerSessions: 6 };
-  const problemsOf = (name: string, value: string) =>
-    useProblems({ [name]: value }, new Map([[name, value]]), use).join();
-  assert.match(problemsOf('max_connections', '9'), /at least 10/);
-  assert.match(problemsOf('superuser_reserved_connections', '99'), /max_connections must be at least 106/);
-  assert.match(problemsOf('max_replication_slots', '1'), /at least 2/);
-  assert.match(problemsOf('max_wal_senders', '0'), /at least 4/);
-  assert.match(problemsOf('max_prepared_transactions', '0'), /at least 1/);
-  assert.match(problemsOf('wal_level', 'replica'), /logical replication slot/);
-  assert.equal(problemsOf('max_connections', '10'), '');
 });
 
 test('the file keeps any value, each reset and each time', () => {

@@ -6,6 +6,7 @@ import {
   readParameters,
   readStoredSettings,
 } from '../../../postgres/registry/cluster-settings.js';
+import { riskWarnings } from '../../../settings/cluster/risks.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { type Session, withSession } from '../../connection/session.js';
@@ -16,6 +17,7 @@ import { timeoutOf } from '../../terminal/timeout-option.js';
 import { changesOf } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
 import { makeChange } from './change.js';
+import { keepingGate } from './keep-gate.js';
 import { nodesIn, outcomeLines, outcomesOf, type SettingOutcome } from './outcome.js';
 
 export interface SetOptions extends ConnectionOptions {
@@ -60,12 +62,16 @@ async function list(session: Session, answers: NodeAnswers): Promise<Result> {
 async function change(
   master: Session,
   answers: NodeAnswers,
-  changes: Changes,
+  given: Changes,
   timeoutMs: number,
 ): Promise<Result> {
-  const { cluster } = await answers.read();
+  const { cluster, nodes } = await answers.read();
   await beginChange(master, cluster, 'set');
+  const gates = nodes.flatMap(({ poll }) => (poll === null ? [] : [poll.observation.gate?.state]));
+  const { changes, warnings: completions } = keepingGate(given, gates);
   const warnings = [
+    ...completions,
+    ...riskWarnings(changes),
     ...bareNumberWarnings(changes, await readParameters(master.client)),
     ...(await makeChange({ master, answers, changes, timeoutMs })),
   ];

@@ -1,6 +1,8 @@
 /** `pgkeeper init`: examines a running master, and finds the settings that it lacks. */
 import type pg from 'pg';
+import { ownUseSql, type ServerUse } from '../../../postgres/registry/cluster-settings.js';
 import { type InstalledSchema, installedSchema } from '../../../postgres/registry/schema-version.js';
+import { neededOn } from '../../../settings/cluster/needs.js';
 import type { SettingValues } from './options.js';
 import { workerRole } from './password.js';
 import { betterDefaults } from './server-settings.js';
@@ -18,6 +20,7 @@ export interface MasterFacts {
   readonly nodes: readonly { readonly name: string; readonly conninfo: string }[];
   readonly hasDblink: boolean;
   readonly hasSlots: boolean;
+  readonly use: Omit<ServerUse, 'nodes' | 'workerSessions'>;
   readonly roleHasPassword: boolean;
   /** The first mistake in the configuration files. A reload would have no effect, and a restart would fail. */
   readonly fileMistake: string | null;
@@ -27,12 +30,13 @@ const factsSql = `select pg_is_in_recovery() as "isStandby",
   (select json_object_agg(name, json_build_object('setting', setting, 'source', source, 'context', context))
     from pg_settings) as settings,
   exists (select from pg_available_extensions where name = 'dblink') as "hasDblink",
-  exists (select from pg_replication_slots) as "hasSlots",
+  exists (select from pg_replication_slots) as "hasSlots", (select to_json(u) from (select ${ownUseSql}) u) as use,
   exists (select from pg_authid where rolname = $1 and rolpassword is not null) as "roleHasPassword",
   coalesce(
     (select format('%s line %s: %s', sourcefile, sourceline, error) from pg_file_settings
       where error is not null and not exists (select from pg_file_settings where applied) limit 1),
-    (select format('pg_hba.conf line %s: %s', line_number, error) from pg_hba_file_rules where error is not null limit 1)
+    (select format('pg_hba.conf line %s: %s', line_number, error) from pg_hba_file_rules
+      where error is not null and type is null limit 1)
   ) as "fileMistake"`;
 
 export async function readMasterFacts(client: pg.Client): Promise<MasterFacts> {
@@ -66,8 +70,27 @@ export function lackingSettings({ settings, hasSlots }: MasterFacts): LackingSet
   if (is('wal_level', 'minimal')) needed['wal_level'] = 'replica';
   for (const name of ['max_wal_senders', 'max_replication_slots'])
     if (Number(settings[name]?.setting) < senders / 2) needed[name] = String(senders);
-  for (const name of ['full_page_writes', 'allow_alter_system']) if (is(name, 'off')) needed[name] = 'on';
+  for (const name of ['full_page_writes', 'allow_alter_system', 'track_activities'])
+    if (is(name, 'off')) needed[name] = 'on';
   if (is('hot_standby', 'off')) wanted['hot_standby'] = 'on';
   if (is('wal_log_hints', 'off') && is('data_checksums', 'off')) wanted['wal_log_hints'] = 'on';
   return { needed, wanted };
+}
+
+const reasons: Readonly<Record<string, string>> = {
+  ...neededOn,
+  wal_level: 'no standby could stream',
+  max_wal_senders: 'there would be too few for the standbys and a fresh copy',
+  max_replication_slots: 'there would be too few for the standbys and a fresh copy',
+  wal_log_hints: 'pg_rewind could not rejoin a former master',
+  listen_addresses: 'the other nodes could not reach this one',
+};
+
+/** Says why `init` replaces a value that the operator has chosen. */
+export function replacementNotes({ settings }: MasterFacts, changes: SettingValues): readonly string[] {
+  return Object.entries(changes).flatMap(([name, value]) => {
+    const { source = 'default', setting } = settings[name] ?? {};
+    if (source === 'default' || reasons[name] === undefined) return [];
+    return [`${name} changes from '${setting}' to '${value}'; otherwise ${reasons[name]}`];
+  });
 }

@@ -8,6 +8,8 @@ import { findPostgres } from '../../../process/find-postgres.js';
 import { namesGate, preloadSetting } from '../../../process/gate-library.js';
 import { knownNodes } from '../../../process/known-nodes.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
+import { isOn } from '../../../settings/cluster/needs.js';
+import { riskWarnings } from '../../../settings/cluster/risks.js';
 import { messageOf } from '../../../text/error-text.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import {
@@ -24,8 +26,16 @@ import {
   StandIn,
 } from './address.js';
 import { gateAtRestartNote, planGate } from './gate-setting.js';
-import { lackingSettings, type MasterFacts, readMasterFacts } from './init-facts.js';
-import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
+import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './init-facts.js';
+import {
+  commandLineOf,
+  type InitTrial,
+  refuseFailingStart,
+  refuseHarmfulValues,
+  refuseUnrepeatableStart,
+  valuesWith,
+} from './init-trial.js';
+import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from './local-server.js';
 import { finishNewServer, isVacant } from './new-server.js';
 import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
@@ -58,6 +68,9 @@ export interface PreparedInit extends ServerPart {
   readonly login: Login;
   /** Null if the server is yet to be made. */
   readonly directory: DataDirectory | null;
+  readonly hbaFile: string;
+  readonly hasTls: boolean;
+  readonly trial: InitTrial;
   readonly networks: readonly string[];
   readonly passfile: string;
   readonly password: string;
@@ -69,9 +82,9 @@ export interface PreparedInit extends ServerPart {
 interface ServerPart {
   readonly port: number;
   readonly settings: SettingValues;
-  readonly hasTls: boolean;
   /** The settings for which a running server must be restarted. */
   readonly restartFor: readonly string[];
+  readonly wantsAutoSync: boolean;
   readonly notes: readonly string[];
 }
 
@@ -81,6 +94,8 @@ interface Place {
   readonly addresses: readonly string[];
   readonly networks: readonly string[];
 }
+
+const autoSync = 'pg_keeper.auto_sync';
 
 export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const request = nodeRequestOf(options);
@@ -96,6 +111,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ? await withSuperuser(directory, login, ({ client }) => readMasterFacts(client))
       : null;
   if (facts !== null) refuseUnfitMaster(facts, options, earlier);
+  if (facts !== null && directory !== null) refuseUnrepeatableStart(directory, facts);
   const place = await placeOf(options, facts);
   const binDirectory = programsOf(options.binDirectory ?? lastBinDirectory(dataDirectory));
   const part =
@@ -113,12 +129,13 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
-    ...(options.service ? { 'pg_keeper.log_format': 'text' } : {}),
+    ...(options.service && !named.includes('pg_keeper.log_format') ? { 'pg_keeper.log_format': 'text' } : {}),
     ...(options.service && !named.includes(handoverSetting) ? { [handoverSetting]: 'on' } : {}),
+    ...(part.wantsAutoSync && !named.includes(autoSync) ? { [autoSync]: 'on' } : {}),
     ...earlier,
     ...part.settings,
     ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
-    ...(options.async === true ? { 'pg_keeper.auto_sync': 'off' } : {}),
+    ...(options.async === true ? { [autoSync]: 'off' } : {}),
     ...request.settings,
     ...gate.settings,
     'pg_keeper.node_name': options.name,
@@ -128,6 +145,9 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const configFile = directory?.configFile ?? join(dataDirectory, 'postgresql.conf');
   const files = { dataDirectory, configFile, binDirectory };
   const services = options.service ? await planServices(files, owner, options.name) : null;
+  const commandLine = commandLineOf(dataDirectory, facts);
+  const next = valuesWith(directory, settings, commandLine);
+  const hasTls = isOn(next, 'ssl');
   const keywords = {
     host: place.host,
     port: String(part.port),
@@ -136,17 +156,34 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     passfile,
   };
   const conninfo = formatConninfo(
-    new Map(Object.entries({ ...keywords, ...(part.hasTls ? { sslmode: 'require' } : {}) })),
+    new Map(Object.entries({ ...keywords, ...(hasTls ? { sslmode: 'require' } : {}) })),
   );
+  const trial = { owner, binDirectory, given: request.settings, next, conninfo };
+  const starts = facts === null || part.restartFor.length > 0 || (isGatePending && restarts);
+  const context = { facts, commandLine, addresses: place.addresses, starts };
+  await refuseHarmfulValues(trial, context);
+  const registered = facts?.nodes.find(({ name }) => name === options.name)?.conninfo;
+  const faults =
+    directory === null ? [] : await refuseFailingStart(trial, dataDirectory, context, registered);
+  const ownHba = directory === null ? join(dataDirectory, 'pg_hba.conf') : hbaFileOf(directory);
   const server = { dataDirectory, binDirectory, services, timeoutMs: request.timeoutMs };
   return {
     ...part,
     restartFor: [...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])])],
-    notes: [...part.notes, ...gate.notes, ...(isGatePending && !restarts ? [gateAtRestartNote] : [])],
+    notes: [
+      ...part.notes,
+      ...faults,
+      ...riskWarnings(request.settings),
+      ...gate.notes,
+      ...(isGatePending && !restarts ? [gateAtRestartNote] : []),
+    ],
     settings,
     server,
     login,
     directory,
+    hbaFile: facts?.settings['hba_file']?.setting ?? ownHba,
+    hasTls,
+    trial,
     networks: place.networks,
     passfile,
     password,
@@ -245,14 +282,12 @@ async function newServerPart(
     ...betterDefaults,
     ...replicationRoom,
     ...weeklyLog,
-    'pg_keeper.auto_sync': 'on',
     ...earlier,
     listen_addresses: listen,
     port: String(port),
     unix_socket_directories: socketFolder(owner, resolve(options.dataDirectory), options.name, port),
   };
-  const hasTls = /^(on|true|yes|1)$/i.test(request.settings['ssl'] ?? earlier['ssl'] ?? '');
-  return { port, settings, hasTls, restartFor: [], notes: [] };
+  return { port, settings, wantsAutoSync: true, restartFor: [], notes: [] };
 }
 
 async function runningPart(
@@ -275,7 +310,9 @@ async function runningPart(
         ? listen
         : [...new Set([...current('listen_addresses').split(','), ...addresses])].filter(Boolean).join(',');
   }
-  const fixed = Object.keys(needed).filter((name) => facts.settings[name]?.source === 'command line');
+  const fixed = Object.keys({ ...needed, ...wanted }).filter(
+    (name) => name !== 'wal_log_hints' && facts.settings[name]?.source === 'command line',
+  );
   if (fixed.length > 0)
     throw refused(`${fixed.join(', ')} must change, but the server's command line sets that`, [
       'Start the server without that option first.',
@@ -285,6 +322,10 @@ async function runningPart(
   const required = Object.keys(needed).filter(needsRestart);
   const restartFor = required.length > 0 || options.restart === true ? [...required, ...optional] : [];
   const notes = restartFor.length > 0 ? [] : optional.map(pendingNote);
+  const settings = Object.fromEntries(
+    Object.entries({ ...wanted, ...needed }).filter(([name]) => !Object.hasOwn(request.settings, name)),
+  );
+  notes.push(...replacementNotes(facts, settings));
   const names = current('synchronous_standby_names');
   const keepsNames = names !== '' && facts.nodes.length === 0;
   if (keepsNames)
@@ -304,14 +345,14 @@ async function runningPart(
   const hasFiles = ['ssl_cert_file', 'ssl_key_file'].every((name) =>
     existsSync(resolve(dataDirectory, current(name))),
   );
-  const turnsTlsOn = current('ssl') === 'off' && hasFiles && facts.nodes.length === 0;
-  const settings = {
-    ...wanted,
-    ...needed,
-    ...(turnsTlsOn ? { ssl: 'on' } : {}),
-    ...(keepsNames || facts.nodes.length > 0 ? {} : { 'pg_keeper.auto_sync': 'on' }),
-  };
-  return { port, settings, hasTls: turnsTlsOn || current('ssl') === 'on', restartFor, notes };
+  if (
+    current('ssl') === 'off' &&
+    hasFiles &&
+    request.settings['ssl'] === undefined &&
+    facts.nodes.length === 0
+  )
+    notes.push('ssl stays off, so the nodes connect without TLS; to use the certificate, add --set ssl=on');
+  return { port, settings, wantsAutoSync: !keepsNames && facts.nodes.length === 0, restartFor, notes };
 }
 
 function pendingNote(name: string): string {

@@ -1,5 +1,6 @@
 /** `pgkeeper init`: makes the first node, from an empty directory or from a running master. */
 
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
@@ -10,10 +11,12 @@ import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
+import { refusal } from '../../terminal/refusals.js';
 import { newServerRules, workerRules } from './hba-rules.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './init-preparation.js';
+import { startProblems } from './init-trial.js';
 import { type JoinCommands, joinCommands } from './join-commands.js';
-import { directoryAt, hbaFileOf, isRunning, refuseRestartWithoutConsent } from './local-server.js';
+import { directoryAt, isRunning, refuseRestartWithoutConsent } from './local-server.js';
 import { backupEnding, blockIn, editFile, withBlock } from './marked-block.js';
 import { createServer } from './new-server.js';
 import {
@@ -25,7 +28,7 @@ import {
 } from './node-steps.js';
 import { scramVerifier, storePassword, workerRole } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
-import { writeSettings } from './server-settings.js';
+import { makeSocketFolder, writeSettings } from './server-settings.js';
 import { migrationAs, withSuperuser } from './superuser.js';
 
 export async function runInit(options: InitOptions): Promise<ExitCode> {
@@ -70,7 +73,13 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
     steps.push({
       text: `create the server with ${join(binDirectory, 'initdb')}, with checksums, on port ${ready.port}; ${access}`,
       run: () =>
-        createServer(login.owner, dataDirectory, binDirectory, (folder) => {
+        createServer(login.owner, dataDirectory, binDirectory, async (folder) => {
+          makeSocketFolder(login.owner, settings);
+          const problems = await startProblems(ready.trial, folder);
+          if (problems.length > 0) {
+            rmSync(folder, { recursive: true });
+            throw refusal(exitCodes.usage, problems);
+          }
           replaceFile(join(folder, 'pg_hba.conf'), newServerRules(networks));
           rules(join(folder, 'pg_hba.conf'));
           writeSettings(join(folder, 'postgresql.conf'), folder, settings);
@@ -82,7 +91,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
         text: `set ${Object.keys(settings).join(', ')} in ${directory.configFile} (copy: *${backupEnding})`,
         run: () => writeSettings(directory.configFile, dataDirectory, settings),
       },
-      { text: `add to ${hbaFileOf(directory)}: ${access}`, run: () => rules(hbaFileOf(directory)) },
+      { text: `add to ${ready.hbaFile}: ${access}`, run: () => rules(ready.hbaFile) },
     );
   steps.push({
     text: `keep the password of ${workerRole} in ${passfile}`,

@@ -49,6 +49,14 @@ export async function readMembership({ client }: Session): Promise<Membership> {
     throw refused('this server is fenced, and follows no master', [
       'Let its worker bring it back, or run pgkeeper rejoin. Then uninstall.',
     ]);
+  // A fenced master has never followed anybody, so its primary_conninfo is empty.
+  const own = nodes.find((node) => (name === null ? node.is_master : node.name === name));
+  if (standby && follows.trim() === '' && own !== undefined)
+    throw refused('this server is read-only, and follows no master', [
+      'If another node is the master, let the worker bring this one back, or run pgkeeper rejoin.',
+      `If the other nodes are lost for good, make it writable: pgkeeper failover ${own.name} --accept-data-loss`,
+      'Then uninstall.',
+    ]);
   const ownName =
     name ?? (standby ? keywordOf(follows, 'application_name') : nodes.find((one) => one.is_master)?.name);
   return {

@@ -1,11 +1,12 @@
 /** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
-import { existsSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { lastValue } from '../../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
 import { learnLogFile } from '../../../process/log-file.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
+import { commandLineSettings, commandLineWords } from '../../../process/start-configuration.js';
 import { textOf } from '../../../process/text-of.js';
 import { replayOf } from '../../standby/streaming.js';
 import { agrees } from '../../terminal/confirmation.js';
@@ -29,8 +30,13 @@ export function directoryAt(path: string): DataDirectory {
   return directory;
 }
 
-export function hbaFileOf({ configFile, contents }: DataDirectory): string {
-  return resolve(configFile, '..', lastValue(contents.entries, 'hba_file') ?? 'pg_hba.conf');
+/** As at the last start. By default the file is in the folder of -D, even if config_file leads elsewhere. */
+export function hbaFileOf({ path, configFile, contents }: DataDirectory): string {
+  const named = commandLineSettings(path).get('hba_file') ?? lastValue(contents.entries, 'hba_file');
+  const words = commandLineWords(path);
+  const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
+  const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
+  return resolve(isInData ? path : dirname(configFile), named ?? 'pg_hba.conf');
 }
 
 export const isRunning = (dataDirectory: string): boolean =>

@@ -29,7 +29,7 @@ export async function createServer(
   owner: ServerOwner,
   dataDirectory: string,
   binDirectory: string,
-  configure: (folder: string) => void,
+  configure: (folder: string) => Promise<void>,
 ): Promise<void> {
   const folder = join(dataDirectory, building);
   makeDataDirectory(owner, dataDirectory);
@@ -42,7 +42,7 @@ export async function createServer(
   const options = { deadlineMs: initdbBoundMs, asOwnerOf: dataDirectory };
   const result = await runProgram(join(binDirectory, 'initdb'), args, options);
   if (!result.ok) throw new Error(describeFailure('initdb', result, initdbBoundMs));
-  configure(folder);
+  await configure(folder);
   renameSync(folder, join(dataDirectory, built));
   finishNewServer(dataDirectory);
 }

@@ -132,10 +132,10 @@ async function serverComplaints(
     const file = join(folder, 'postgresql.conf');
     writeFileSync(file, `${linesOf(settings).join('\n')}\n`);
     for (const path of [folder, file]) giveTo(owner, path);
-    const options = { deadlineMs: 30_000, asOwnerOf: folder, readsAll: true };
+    const options = { deadlineMs: 30_000, asOwnerOf: folder, readsAll: true, environment: { LC_ALL: 'C' } };
     const { ok, output } = await runProgram(
       join(binDirectory, 'postgres'),
-      ['-D', folder, '-C', 'port'],
+      ['-D', folder, '-C', 'port', '-c', 'lc_messages=C'],
       options,
     );
     const reasons = output.split('\n').filter((line) => !/contains errors|skipping missing/.test(line));

@@ -2,8 +2,10 @@
  * Checks the managed replication slots: how much WAL they can retain, whether max_replication_slots is
  * enough, and which are lost. Pure.
  */
+
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
 import { replicasOf } from '../../../core/model/replicas.js';
+import { whyInvalidated } from '../../../text/slot-invalidation.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { type ServerFacts, settingOf } from '../../cluster/server-facts.js';
 import { counted } from '../../terminal/output.js';
@@ -107,15 +109,17 @@ function roomFindings(server: ServerFacts, others: readonly string[]): readonly 
 }
 
 function lostFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {
-  return others
-    .filter((node) => server.slots.some(({ name, lost }) => lost && name === slotNameOf(node)))
-    .map((node) =>
-      about(
-        'warning',
-        server.name,
-        'slots',
-        `the slot of ${node} is lost here: ${node} fell behind by more than max_slot_wal_keep_size (${settingOf(server, 'max_slot_wal_keep_size')})`,
-        `the worker recreates it; ${node} may need a fresh copy, which its worker makes. To allow longer outages, raise max_slot_wal_keep_size`,
-      ),
+  return others.flatMap((node) => {
+    const slot = server.slots.find(({ name, lost }) => lost && name === slotNameOf(node));
+    if (slot === undefined) return [];
+    const limit =
+      slot.invalidation === 'idle_timeout' ? 'idle_replication_slot_timeout' : 'max_slot_wal_keep_size';
+    return about(
+      'warning',
+      server.name,
+      'slots',
+      `the slot of ${node} is lost here (${whyInvalidated(slot.invalidation)})`,
+      `the worker recreates it; ${node} may need a fresh copy, which its worker makes. To allow longer outages, raise ${limit}`,
     );
+  });
 }

@@ -81,7 +81,10 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
 const prerequisites: Readonly<Record<Prerequisite, readonly [text: string, mend: string]>> = {
   wal_level: ['wal_level is not logical', 'pgkeeper set wal_level=logical; then pgkeeper restart --pending'],
   hot_standby_feedback: ['hot_standby_feedback is off', 'pgkeeper set hot_standby_feedback=on'],
-  sync_replication_slots: ['sync_replication_slots is off', 'pgkeeper set sync_replication_slots=on'],
+  sync_replication_slots: [
+    'sync_replication_slots is off',
+    'once wal_level = logical is in force: pgkeeper set sync_replication_slots=on',
+  ],
   primary_slot_name: [
     'primary_slot_name is empty',
     'the worker sets it within a minute, if pg_keeper.manage_slots is on for every node',

@@ -1,0 +1,34 @@
+/** Folders and groups without which a server fails late in its start, after the point at which tryStart ends. */
+import { dirname, resolve } from 'node:path';
+import { runProgram } from '../../process/run-command.js';
+import { parseList } from '../../text/setting-values.js';
+import { isOn, type Transition } from './needs.js';
+
+const deadlineMs = 10_000;
+const isWritable = 'test -d "$1" && test -w "$1"';
+
+export async function hostProblems(
+  { changed, next }: Omit<Transition, 'now'>,
+  dataDirectory: string,
+): Promise<readonly string[]> {
+  const touches = (...names: readonly string[]): boolean => names.some((name) => changed.includes(name));
+  const holds = async (script: string, ...args: readonly string[]): Promise<boolean> =>
+    (await runProgram('/bin/sh', ['-c', script, 'sh', ...args], { deadlineMs, asOwnerOf: dataDirectory })).ok;
+  const problems: string[] = [];
+  if (touches('logging_collector', 'log_directory', 'log_filename') && isOn(next, 'logging_collector')) {
+    const top = resolve(dataDirectory, next.get('log_directory') ?? 'log');
+    const folder = dirname(`${top}/${next.get('log_filename') ?? 'postgresql.log'}`);
+    // The server creates log_directory, but neither its parent nor a folder in log_filename.
+    const mayCreate = folder === top && (await holds(`! test -e "$2" && ${isWritable}`, dirname(top), top));
+    if (!mayCreate && !(await holds(isWritable, folder)))
+      problems.push(`it could not write its log to ${folder}; create that folder for the server's user`);
+  }
+  if (touches('unix_socket_directories'))
+    for (const folder of parseList(next.get('unix_socket_directories') ?? ''))
+      if (!folder.startsWith('@') && !(await holds(isWritable, resolve(dataDirectory, folder))))
+        problems.push(`it could not put its socket into ${folder}; create that folder for the server's user`);
+  const group = touches('unix_socket_group') ? (next.get('unix_socket_group') ?? '') : '';
+  if (group !== '' && !(await holds('{ id -Gn; id -G; } | tr " " "\\n" | grep -qxF -- "$1"', group)))
+    problems.push(`its user is no member of the unix_socket_group ${group}`);
+  return problems.map((problem) => `the server would not start: ${problem}`);
+}
