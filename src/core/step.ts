@@ -39,7 +39,13 @@ import { trackFormerMaster } from './replication/former-master.js';
 import { trackResignation } from './resignation.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
-import { forgetDroppedSchema, forgetIfRemoved, isLeftover, livesAlone } from './roles/removal.js';
+import {
+  forgetDroppedSchema,
+  forgetIfRemoved,
+  ingestTakeOver,
+  isLeftover,
+  livesAlone,
+} from './roles/removal.js';
 import { decideReplica } from './roles/replica.js';
 import { fenceIfRestored } from './roles/restored-master.js';
 import { decideStandby, standbyState } from './roles/standby.js';
@@ -84,6 +90,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   }
   if (event.kind === 'note') note(k, turn, event.code, event.details);
   if (event.kind === 'disk-stalled') ingestDiskStall(k, turn, event);
+  if (event.kind === 'taken-over') ingestTakeOver(k, turn, event.registry);
   if (event.kind === 'hint') for (const link of k.links.values()) hintLink(k, link.voter);
   if (event.kind === 'hook-done' && event.hook === 'fencing') k.fencingRuns = false;
   if (event.kind === 'hook-done' && event.ran) {

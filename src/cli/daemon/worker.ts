@@ -46,6 +46,7 @@ import { shownSettings } from './shown-settings.js';
 import { finishClusterStart, whileStopped } from './stopped-node.js';
 import { StreamingWatch } from './streaming-watch.js';
 import { handOver } from './switchover-at-stop.js';
+import { watchForTakeOver } from './take-over-watch.js';
 import { beforeUnitStop } from './unit-stop.js';
 import { WorkerUpkeep } from './upkeep.js';
 import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
@@ -258,6 +259,12 @@ class Daemon {
       otherConninfos: () =>
         server.nodes().flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo])),
       logger: this.#logger,
+    });
+    void watchForTakeOver({
+      nodeName,
+      ownConninfo,
+      isStopping: () => this.#stopping,
+      onTakeOver: (registry) => emit({ kind: 'taken-over', registry }),
     });
     const hooks = {
       ...this.#hookContext(),

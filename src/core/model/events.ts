@@ -63,6 +63,8 @@ export type KeeperEvent =
       readonly forMs: number;
       readonly deviceIdle: boolean;
     }
+  /** A replica shows that it took over while every node was down. `registry` is its cluster state. */
+  | { readonly kind: 'taken-over'; readonly registry: Registry }
   | { readonly kind: 'session-opened'; readonly voter: string; readonly attempt: number }
   | {
       readonly kind: 'session-lost';

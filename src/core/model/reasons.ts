@@ -144,6 +144,8 @@ export const reasons = {
     'another server answers in the place of witness {voter} (system identifier {identifier}, timeline {timeline}, address {address}, in recovery: {inRecovery}); its vote is void: add it under another name, then remove {voter}',
   'master-left':
     "the master's worker is stopping: unless it is restarted within {leftMs} ms, the guard kills this server and another node takes over",
+  'site-replaced':
+    'the cluster went on at a second site while this one was down: {master} is master of epoch {epoch}; this node takes no writes and stands for no election',
   removed:
     'the worker cannot find this node in the registry and does not manage it: the node was removed, a privilege was revoked, or the registry is locked; run pgkeeper check',
   'switchover-started': 'switchover to {target} started (request {request}); running a checkpoint',
@@ -235,6 +237,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'promotion-void',
   'master-left',
   'removed',
+  'site-replaced',
   'switchover-refused',
   'switchover-failed',
   'handover-broken-off',

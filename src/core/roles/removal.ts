@@ -7,10 +7,11 @@ import { toldOrigins } from '../history/ballot.js';
 import { hasUnrecordedPromotion, promised } from '../history/ranking.js';
 import { neededVotes, releaseVotes } from '../lease/lease.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links/links.js';
+import { adopt } from '../links/signs-of-life.js';
 import { note, type Turn } from '../links/turn.js';
 import { isReplica } from '../model/replicas.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import type { Observation } from '../model/types.js';
+import type { Observation, Registry } from '../model/types.js';
 import { enterDown, retire } from '../own-server/own-server.js';
 import { isGone, isRegistered } from './starting.js';
 
@@ -112,6 +113,13 @@ function isLostTooSoon(k: Keeper): boolean {
  */
 function isBeingRemade({ role }: Keeper): boolean {
   return role.kind === 'rejoining' && !Number.isFinite(role.pausedUntil);
+}
+
+/** The take-over has removed this node, so the rules for a removal do the rest. */
+export function ingestTakeOver(k: Keeper, turn: Turn, registry: Registry): void {
+  if (k.registry !== null && registry.epoch <= k.registry.epoch) return;
+  note(k, turn, 'site-replaced', { master: registry.master ?? '-', epoch: registry.epoch });
+  adopt(k, registry);
 }
 
 export function forgetIfRemoved(k: Keeper, turn: Turn): void {

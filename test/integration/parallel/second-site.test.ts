@@ -1,10 +1,16 @@
 /** Follows docs/second-site.md: replicas take over from a lost site, which then returns and gets the master back. */
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { watchForTakeOver } from '../../../src/cli/daemon/take-over-watch.js';
+import { requestPromotion, writeTakeOver } from '../../../src/postgres/voting/take-over.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
-import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
+import { FailoverCluster, failoverTimeMs, leaseTtlMs, stepsOn } from '../../support/failover-cluster.js';
+import { startKilled } from '../../support/start-killed.js';
 
 describe('a second site', { concurrency: false }, () => {
   let sites: FailoverCluster;
@@ -132,6 +138,24 @@ describe('a second site', { concurrency: false }, () => {
     assert.deepEqual(await members('r1'), { master: 'r1', voters: ['r1', 'r2', 'r3'], replicas: [] });
   });
 
+  step('the first site returns with its old data, and takes no writes', async () => {
+    const [old, wall] = [['n1', 'n2'].map((name) => sites.node(name)), Date.now()];
+    // After a power cut, no guard has fenced the master.
+    rmSync(join(server('n1').dataDirectory, 'standby.signal'), { force: true });
+    for (const { server } of old) await startKilled(server);
+    for (const { worker } of old) worker.start();
+    for (const { worker } of old) await worker.untilDecision('site-replaced', wall);
+    await sites.node('n1').worker.untilDecision('server-retired', wall);
+    await delay(failoverTimeMs + leaseTtlMs);
+    for (const { server, worker } of old) {
+      assert.ok(!worker.decisions(wall).some(({ reason }) => reason === 'promoting'));
+      await worker.stop();
+      if (!server.isRunning()) continue;
+      assert.deepEqual(await server.query('select pg_is_in_recovery() as standby'), [{ standby: true }]);
+      await server.stop();
+    }
+  });
+
   step('an old node returns as a replica, and gets the master back', async () => {
     const copy = await pgkeeper([
       'clone',
@@ -158,7 +182,27 @@ describe('a second site', { concurrency: false }, () => {
     await server('n1').query('create table moved_back ()');
     await untilMarked('r3', 'moved_back');
     assert.deepEqual(await members('n1'), { master: 'n1', voters: ['n1', 'r1', 'r2'], replicas: ['r3<r2'] });
-    await on('r3', ['del-replica', 'r3']);
     await sites.assertNothingLost(sites.node('n1'));
+  });
+
+  step('a drill on a replica does not stop a site that has kept running', async () => {
+    await sites.node('r3').worker.kill();
+    const client = await server('r3').connect();
+    await requestPromotion(client);
+    await until(
+      'r3 is promoted',
+      async () => (await client.query('select where not pg_is_in_recovery()')).rowCount === 1,
+    );
+    await client.query('set synchronous_commit = local');
+    await writeTakeOver(client, 'r3', 3_000_000).finally(() => client.end());
+    const found: unknown[] = [];
+    await watchForTakeOver({
+      nodeName: 'n1',
+      ownConninfo: conninfo('n1'),
+      isStopping: () => false,
+      onTakeOver: (registry) => found.push(registry),
+    });
+    assert.deepEqual(found, []);
+    await on('n1', ['del-replica', 'r3']);
   });
 });

@@ -1,0 +1,80 @@
+/**
+ * Finds out whether a replica has taken over while this site was down. The nodes have no session on a replica, and
+ * they are a majority of their own cluster, so they would otherwise elect a second master.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { everybody } from '../../core/links/links.js';
+import { replicasOf } from '../../core/model/replicas.js';
+import type { Registry } from '../../core/model/types.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { pollServer } from '../cluster/server-poll.js';
+
+const deadlineMs = 3000;
+const options = { applicationName: 'pgkeeper take-over watch', connectTimeoutMs: deadlineMs };
+/** A server grants no vote for lease_ttl after its start. The first answer should come before that. */
+const localRetryMs = 250;
+const replicaRetryMs = 5000;
+
+export interface TakeOverWatchOptions {
+  readonly nodeName: string;
+  readonly ownConninfo: string;
+  readonly isStopping: () => boolean;
+  readonly onTakeOver: (registry: Registry) => void;
+}
+
+/** Asks from the worker's start until a replica has answered, because the link may return after the hosts. */
+export async function watchForTakeOver(watch: TakeOverWatchOptions): Promise<void> {
+  while (!watch.isStopping()) {
+    const ours = await registryAt(watch.ownConninfo);
+    if (ours === null) return;
+    if (ours !== undefined && (await askReplicas(ours, watch))) return;
+    await delay(ours === undefined ? localRetryMs : replicaRetryMs, undefined, { ref: false });
+  }
+}
+
+/** False if the question is still open. A silent replica does not delay the answer of another. */
+async function askReplicas(ours: Registry, { nodeName, onTakeOver }: TakeOverWatchOptions): Promise<boolean> {
+  if (!everybody(ours).has(nodeName)) return true;
+  const answers = await Promise.all(
+    replicasOf(ours).map(async ({ conninfo }) => {
+      const theirs = await registryAt(conninfo);
+      if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
+      if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
+      const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
+      if (ageMs !== null && !(await hasRunThroughout(ours, ageMs))) onTakeOver(theirs);
+      return ageMs !== null;
+    }),
+  );
+  return answers.length === 0 || answers.includes(true);
+}
+
+/** Events are deleted after a while. The take-over is then older than any server. */
+const takeOverAgeSql = `select coalesce(extract(epoch from clock_timestamp() - min(at))::float8 * 1000, 'infinity') as value
+  from pgkeeper.events where code = 'master-ready' and epoch > $1`;
+const serverAgeSql =
+  'select extract(epoch from clock_timestamp() - pg_postmaster_start_time())::float8 * 1000 as value';
+
+/**
+ * True if a node's server is older than the take-over. This site was not lost then. The take-over may be a drill,
+ * which must not stop the cluster. Only durations are compared, each from one clock.
+ */
+async function hasRunThroughout(ours: Registry, takeOverAgeMs: number): Promise<boolean> {
+  const nodes = ours.nodes.filter(({ kind }) => kind === 'node');
+  const ages = await Promise.all(nodes.map(({ conninfo }) => numberAt(conninfo, serverAgeSql, [])));
+  return ages.some((ageMs) => ageMs !== null && ageMs > takeOverAgeMs);
+}
+
+/** Undefined if the server does not answer, and null if it has no cluster state. */
+function registryAt(conninfo: string): Promise<Registry | null | undefined> {
+  return withClient(conninfo, options, (client) => pollServer(client, true, null, deadlineMs)).then(
+    ({ observation }) => observation.registry,
+    () => undefined,
+  );
+}
+
+function numberAt(conninfo: string, sql: string, values: readonly unknown[]): Promise<number | null> {
+  return withClient(conninfo, options, (client) => queryWithDeadline(client, sql, values, deadlineMs)).then(
+    ({ rows }) => Number(rows[0]?.value),
+    () => null,
+  );
+}
