@@ -209,6 +209,10 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
       const first = await master();
       const standbys = hosts.filter((host) => host !== first);
       const started = await first.query('select pg_postmaster_start_time()');
+      await first.query(`select pg_create_physical_replication_slot('barman', true)`);
+      const copy = `select from pg_replication_slots where slot_name = 'barman'`;
+      const keeper = standbys[1] as SetupHost;
+      await until('a standby has a copy of the slot', async () => (await keeper.query(copy)).length > 0);
       for (const host of [standbys[0], first, standbys[1]] as SetupHost[]) {
         await succeeds(host.run(['uninstall', '-D', host.data]));
         await until('the worker has ended', () => !host.workerRuns);
@@ -217,7 +221,8 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
       await first.query('create table after_uninstall ()');
       for (const host of hosts) {
         await until(`${host.name} has the table`, () => host.query('table after_uninstall'));
-        assert.deepEqual(await host.query('select slot_name from pg_replication_slots'), []);
+        const kept = host === first ? [{ slot_name: 'barman' }] : [];
+        assert.deepEqual(await host.query('select slot_name from pg_replication_slots'), kept);
         assert.deepEqual(
           await host.query("select name from pg_file_settings where name like 'pg_keeper%'"),
           [],
