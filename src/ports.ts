@@ -5,7 +5,7 @@
 
 import type { GateOrder } from './core/gate-time.js';
 import type { GuardOrder } from './core/guard-deadline.js';
-import type { Command, Effect, Heed, RejoinMode } from './core/model/effects.js';
+import type { Command, Effect, Heed, RejoinMode, WalComparisonRequest } from './core/model/effects.js';
 import type { KeeperEvent } from './core/model/events.js';
 import type { ReasonRecord } from './core/model/reasons.js';
 
@@ -40,6 +40,7 @@ export interface Probe {
   indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void;
   probeOwn(deadlineMs: number): void;
   probeStandby(voter: string, conninfo: string, deadlineMs: number): void;
+  compareWal(request: WalComparisonRequest): void;
 }
 
 export interface Notifications {

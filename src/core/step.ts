@@ -6,6 +6,7 @@
 import { searchMaster } from './detection/master-search.js';
 import { watchVoters } from './detection/polling.js';
 import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
+import { ingestWalComparison } from './detection/wal-comparison.js';
 import { decideElection, ingestElection } from './election/election.js';
 import { ingestMasterPosition } from './election/failover-lag.js';
 import { forgetForced, ingestFailoverRequest, outdateLossByHearing } from './election/failover-request.js';
@@ -91,6 +92,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'note') note(k, turn, event.code, event.details);
   if (event.kind === 'disk-stalled') ingestDiskStall(k, turn, event);
   if (event.kind === 'taken-over') ingestTakeOver(k, turn, event.registry);
+  if (event.kind === 'wal-compared') ingestWalComparison(k, turn, event);
   if (event.kind === 'hint') for (const link of k.links.values()) hintLink(k, link.voter);
   if (event.kind === 'hook-done' && event.hook === 'fencing') k.fencingRuns = false;
   if (event.kind === 'hook-done' && event.ran) {

@@ -22,6 +22,8 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
       return ports.probe.probeOwn(effect.deadlineMs);
     case 'probe-standby':
       return ports.probe.probeStandby(effect.voter, conninfoOf(effect.voter) ?? '', effect.deadlineMs);
+    case 'compare-wal':
+      return ports.probe.compareWal(effect);
     case 'listen':
       return ports.notifications.listen(effect.voter, effect.conninfo);
     case 'inspect-server':

@@ -39,6 +39,8 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   let waiting = false;
   for (const voter of voters) {
     const link = linkOf(k, voter.name);
+    // A restored master must be recognised before it serves its standbys again.
+    if (e.cause === 'claim' && link?.walComparison?.verdict === 'asking') waiting = true;
     if (link === undefined || seenSince(link, e.startedAt)) continue;
     if (link.session === 'open' && isIdle(link)) send(k, turn, link, { kind: 'observe' });
     if (isAwaited(k, turn, link) || voter.name === k.settings.name) waiting = true;

@@ -7,6 +7,7 @@
 import { followConninfo, mustStopFirst, nowhereConninfo } from '../detection/following.js';
 import { replicationConninfo } from '../detection/replication-host.js';
 import { addressOf } from '../detection/suspicion.js';
+import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
 import { ballotText, type Origin } from '../history/ballot.js';
 import { isOtherHistory, isSettled, originsToKeep, unfinishedOf } from '../history/ranking.js';
 import { linkOf, observe, ownLink } from '../links/links.js';
@@ -30,6 +31,7 @@ export function freezeOne(
   if (link?.obs === undefined || link.obs === null || own === null || e.frozen.has(voter.name)) return;
   if (!link.obs.inRecovery) return holdLeftover(k, turn, e, link);
   if (!e.sentTo.pointed.has(voter.name)) {
+    if (walVerdict(link, own) === 'asking') return;
     if (mustStopFirst(link.obs, e.epoch)) return stopFirst(k, turn, e, link, link.obs, voter);
     if (mayShowTooLittle(link, link.obs, e.epoch)) return awaitReplay(k, turn, e, link);
     if (hasMoreUnreplayed(link.obs, own)) return awaitReplay(k, turn, e, link);
@@ -85,15 +87,16 @@ function pointAtSelf(
 ): void {
   const other = isOtherHistory(obs, own);
   if (other && !isSettled(obs)) return awaitReplay(k, turn, e, link);
-  const conninfo = other
-    ? nowhereConninfo(voter, obs.primaryConninfo, ballotText(e.epoch, originsToKeep(obs)))
-    : followConninfo(
-        voter,
-        obs.primaryConninfo,
-        self,
-        ballotText(e.epoch, originsOfFollower(obs, own)),
-        own.primaryConninfo,
-      );
+  const conninfo =
+    other || hasOtherWal(link, own)
+      ? nowhereConninfo(voter, obs.primaryConninfo, ballotText(e.epoch, originsToKeep(obs)))
+      : followConninfo(
+          voter,
+          obs.primaryConninfo,
+          self,
+          ballotText(e.epoch, originsOfFollower(obs, own)),
+          own.primaryConninfo,
+        );
   if (!send(k, turn, link, { kind: 'follow', conninfo, slots: own.slots ?? [] })) return;
   e.sentTo.pointed.add(voter.name);
 }

@@ -114,6 +114,23 @@ export interface WitnessKey {
 /** How a server rejoins: by pg_rewind if possible, or by a fresh copy for the reason given. */
 export type RejoinMode = 'rewind-or-copy' | 'copy-other-history' | 'copy-missing-wal';
 
+/** One run of a server. A null conninfo means the local server. */
+export interface ComparedServer {
+  readonly conninfo: string | null;
+  readonly database: string | null;
+  readonly startedAt: number;
+}
+
+/** `voter` is the standby. `timeline` and `received` are from its poll. */
+export interface WalComparisonRequest {
+  readonly voter: string;
+  readonly master: ComparedServer;
+  readonly standby: ComparedServer;
+  readonly timeline: number;
+  readonly received: Lsn;
+  readonly deadlineMs: number;
+}
+
 export type Effect =
   | {
       readonly kind: 'open';
@@ -142,6 +159,7 @@ export type Effect =
     }
   | { readonly kind: 'probe-own'; readonly deadlineMs: number }
   | { readonly kind: 'probe-standby'; readonly voter: string; readonly deadlineMs: number }
+  | ({ readonly kind: 'compare-wal' } & WalComparisonRequest)
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }
   | { readonly kind: 'inspect-server' }
   /** Kills what is left of the local server and fences it, so it can start only as a standby of nobody. */

@@ -1,7 +1,7 @@
 /** Everything that can happen to a keeper. Every event comes with the worker's monotonic time (see step.ts). */
 import type { Lsn } from '../formats/lsn.js';
 import type { Note } from './reasons.js';
-import type { LinkFailure, Observation, Registry } from './types.js';
+import type { LinkFailure, Observation, Registry, WalVerdict } from './types.js';
 
 /** The result of a command on a voter's session. */
 export type Answer =
@@ -100,6 +100,7 @@ export type KeeperEvent =
     }
   /** Whether a standby accepted a new session, in which the workers' role could open a commit gate. */
   | { readonly kind: 'standby-probe'; readonly voter: string; readonly passed: boolean }
+  | { readonly kind: 'wal-compared'; readonly voter: string; readonly verdict: WalVerdict }
   | {
       readonly kind: 'server-inspected';
       readonly server: 'running' | 'stopped-clean' | 'crashed';

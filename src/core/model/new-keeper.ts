@@ -36,6 +36,7 @@ export function newLink(voter: string, now: number): Link {
     recognised: null,
     saidForeign: null,
     comparedWithStart: null,
+    walComparison: null,
     saidFailure: null,
     startingSince: null,
     notStoppedAt: Number.NEGATIVE_INFINITY,

@@ -82,9 +82,10 @@ export const reasons = {
   'lease-lapsed': 'the lease expired: {held} of {voters} votes valid, {needed} needed; {what}',
   'claim-failed': 'this server accepts writes without holding the lease: {why}; fencing it',
   'master-behind':
-    '{peer} has WAL that this master lacks ({theirs} > {ours}): the data directory was restored or lost writes; fencing this server, which needs a fresh copy; commits that it acknowledged since its restart are lost',
+    '{peer} has WAL that this master lacks (it is at {theirs}, the master at {ours}): the data directory was restored or lost writes; fencing this server, which needs a fresh copy; commits that it acknowledged since its restart are lost',
   'master-behind-seen':
     '{master} has less WAL than this standby ({theirs} < {ours}): it was restored or lost writes; not streaming from it',
+  'wal-differs': '{standby} has replayed WAL that {master} lacks, and cannot follow it: {why}',
   'newer-master': '{master} is master of epoch {epoch}',
   'under-notice':
     'another node found this worker silent on {voter} and is waiting for its lease to expire; that vote counts again once the node sees this worker',
@@ -252,6 +253,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'gate-missing',
   'master-behind-seen',
   'master-behind',
+  'wal-differs',
   'cannot-connect',
   'archive-gap',
   'clone-command-failed',

@@ -16,7 +16,7 @@ import type { Election } from './election-state.js';
 import type { Answer } from './events.js';
 import type { Master, SeenPause } from './master-state.js';
 import type { ReasonCode, ReasonRecord } from './reasons.js';
-import type { CoreSettings, LinkFailure, Observation, Registry } from './types.js';
+import type { CoreSettings, LinkFailure, Observation, Registry, WalVerdict } from './types.js';
 
 /** A held vote. It is valid until renewedAt + lease_ttl - margin. */
 export interface Vote {
@@ -104,8 +104,21 @@ export interface Link {
    */
   recognised: number | null;
   saidForeign: string | null;
-  /** `startedAt` of the master's server when its WAL position was found not to be behind (roles/restored-master.ts). */
+  /**
+   * `startedAt` of the master's server when its WAL position was found not to be behind. On the link to the local
+   * server: when it was decided that this master stays, whatever its WAL holds (roles/restored-master.ts).
+   */
   comparedWithStart: number | null;
+  /** The last comparison of that standby's WAL with the master's (detection/wal-comparison.ts). */
+  walComparison: {
+    /** The runs and positions of the two servers. The verdict holds only for these. */
+    readonly subject: string;
+    readonly master: string;
+    verdict: WalVerdict | 'asking';
+    readonly retryAt: number;
+    /** The last verdict that could be logged. */
+    said: WalVerdict | undefined;
+  } | null;
   /** Why a connection failed, as last logged. Null after a success. */
   saidFailure: string | null;
   /** Since when that voter has answered only "starting up" or "shutting down". */

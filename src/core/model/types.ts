@@ -212,6 +212,18 @@ export interface Observation {
   readonly retryOverride: boolean;
 }
 
+/**
+ * Whether the master has the WAL that a standby has replayed.
+ *
+ * - same: no difference shows. That includes WAL that one of them no longer has.
+ * - failed: a server could not be read.
+ * - restored: the master left recovery at a position from which the standby has other WAL.
+ * - cold-copy: they differ from a clean shutdown on. Either of them may be the copy.
+ * - differs: they differ, and the standby may have run on its own.
+ * - overwritten: the standby has replayed other WAL, and has since received the master's in its place.
+ */
+export type WalVerdict = 'same' | 'failed' | 'restored' | 'cold-copy' | 'differs' | 'overwritten';
+
 /** Settings the decisions depend on; all durations in ms. */
 export interface CoreSettings {
   readonly name: string;

@@ -14,6 +14,7 @@ import {
   usesReplicationHost,
 } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
+import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
 import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
 import { keywordOf } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
@@ -68,6 +69,8 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
     if (streamsFrom(obs, self) && isSettled(obs) && !isOtherHistory(obs, ours))
       change(k, turn, link, { kind: 'clear-fence' });
     else if (isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, registry.epoch);
+  } else if (hasOtherWal(link, ours)) {
+    if (!followsNobody(obs) || isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, registry.epoch);
   } else if (
     !isPointedAt(obs, self) ||
     !usesReplicationHost(obs, self) ||
@@ -176,7 +179,7 @@ function pointHere(
   ours: Observation,
 ): void {
   const { registry } = k;
-  if (registry === null) return;
+  if (registry === null || walVerdict(link, ours) === 'asking') return;
   if (mustStopFirst(obs, registry.epoch)) return stopFirst(k, turn, link, obs, voter);
   if (!hasComeToRest(k, turn, link)) return;
   if (isOtherHistory(obs, ours)) return keepAway(k, turn, link, obs, voter, registry.epoch);

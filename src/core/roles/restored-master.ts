@@ -1,18 +1,20 @@
 /**
  * A master whose data directory was restored from a backup keeps its timeline, and writes new WAL at
  * positions that its standbys have filled already. It lacks acknowledged commits, and a standby that streams
- * from it is corrupted. Both sides compare WAL positions once for each start of the master's server.
+ * from it is corrupted. Both sides compare WAL positions once for each start of the master's server, and
+ * the WAL itself where the master is ahead of a standby that does not stream.
  * A standby that finds itself ahead leaves a mark, because clients soon write the master past that position.
  */
 
 import { aheadMark, wasAheadOf } from '../detection/following.js';
+import { compareContent, hasOtherWal, isSameSpan, walVerdict } from '../detection/wal-comparison.js';
 import { formatLsn } from '../formats/lsn.js';
 import { hasOwnWal } from '../history/own-wal.js';
-import { hasUnrecordedPromotion } from '../history/ranking.js';
-import { observe, ownLink } from '../links/links.js';
-import { note, type Turn } from '../links/turn.js';
+import { objectionTo } from '../history/ranking.js';
+import { observe, ownLink, voterNamed } from '../links/links.js';
+import { due, note, type Turn } from '../links/turn.js';
 import type { Keeper, Link, Standby } from '../model/state.js';
-import type { Observation } from '../model/types.js';
+import { compareRegistry, type Observation, pollDeadlineMs } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
 import { hasSource, leaveDeadEnd } from './leaving.js';
 
@@ -23,17 +25,60 @@ export function fenceIfRestored(k: Keeper, turn: Turn): void {
   const ours = own.obs;
   if (role.kind !== 'master' && !(role.kind === 'electing' && role.cause === 'claim')) return;
   if (ours === null || ours.inRecovery || !isCurrent(own)) return;
-  for (const link of k.links.values()) {
-    const { obs } = link;
-    if (link === own || link.witness !== null || link.comparedWithStart === ours.startedAt) continue;
-    if (obs === null || !isCurrent(link)) continue;
-    const isRestored =
-      knowsLaterPromotion(obs, ours, k.settings.name) ||
-      (compare(k, turn, own, link, link) === 'behind' && isBelieved(k, link, ours));
-    if (!isRestored) continue;
-    note(k, turn, 'master-behind', { peer: link.voter, theirs: positionOf(obs), ours: positionOf(ours) });
-    return retire(k, turn, true);
-  }
+  const nodes = [...k.links.values()].filter((link) => link !== own && link.witness === null);
+  for (const link of nodes) if (isCurrent(link)) compareContent(k, turn, own, link);
+  const peer =
+    nodes.find((link) => isAheadOfMaster(k, turn, link, ours)) ?? passedStandby(k, turn, nodes, ours);
+  if (!peer?.obs) return;
+  note(k, turn, 'master-behind', { peer: peer.voter, theirs: positionOf(peer.obs), ours: positionOf(ours) });
+  retire(k, turn, true);
+}
+
+function isAheadOfMaster(k: Keeper, turn: Turn, link: Link, ours: Observation): boolean {
+  if (link.comparedWithStart === ours.startedAt || link.obs === null || !isCurrent(link)) return false;
+  return (
+    knowsLaterPromotion(link.obs, ours, k.settings.name) ||
+    (compare(k, turn, k.own, link, link) === 'behind' && isBelieved(k, link, ours))
+  );
+}
+
+/**
+ * A standby that can replace a master which has written past it. Every node that answers must speak against
+ * the master: one that has its new WAL would win the election, and overwrite the others' WAL. A master that
+ * was left in place stays, because it goes on to acknowledge commits of its own.
+ */
+function passedStandby(k: Keeper, turn: Turn, nodes: readonly Link[], ours: Observation): Link | undefined {
+  const { registry, own } = k;
+  if (registry === null || own.comparedWithStart === ours.startedAt) return undefined;
+  const answering = nodes.filter((link) => link.session === 'open' || mayAnswerSoon(k, turn, link));
+  const votes = answering.map((link) => speaksAgainst(link, ours, answering.length > 1));
+  if (!votes.includes(true)) return undefined;
+  if (votes.includes(false)) own.comparedWithStart = ours.startedAt;
+  if (!votes.every((vote) => vote === true)) return undefined;
+  return answering.find(({ voter: name, obs }) => {
+    const voter = voterNamed(k, name);
+    if (voter === undefined || !obs?.registry || obs.received > ours.received) return false;
+    return objectionTo(voter, obs, registry) === null && compareRegistry(obs.registry, registry) >= 0;
+  });
+}
+
+/** True during one poll deadline of the first attempt to connect. */
+function mayAnswerSoon(k: Keeper, turn: Turn, { session, failure, openingSince }: Link): boolean {
+  if (failure !== null) return false;
+  return session === 'none' || !due(k, turn, openingSince + pollDeadlineMs(k.settings));
+}
+
+/** Whether the node still has WAL that the master should have. Null while that is not known. */
+function speaksAgainst(link: Link, ours: Observation, isOneOfSeveral: boolean): boolean | null {
+  const { obs } = link;
+  if (obs === null || !isCurrent(link) || !obs.readToEnd) return null;
+  if (isAheadOnSameTimeline(obs, ours)) return true;
+  if (!isSameSpan(obs, ours) || obs.fenced || obs.walReceiver?.status === 'streaming') return false;
+  const verdict = walVerdict(link, ours);
+  if (verdict === null || verdict === 'asking') return null;
+  if (verdict === 'restored' || (verdict === 'cold-copy' && isOneOfSeveral)) return true;
+  if (verdict !== 'overwritten' && wasAheadOf(obs, ours)) return true;
+  return verdict === 'failed' ? null : false;
 }
 
 /**
@@ -62,9 +107,14 @@ function isBelieved(k: Keeper, ahead: Link, ours: Observation): boolean {
  */
 export function avoidRestoredMaster(k: Keeper, turn: Turn, role: Standby, master: Link): boolean {
   const own = ownLink(k);
-  if (own.obs === null || master.obs === null || master.comparedWithStart === master.obs.startedAt)
-    return false;
-  if (!isCurrent(master) || !hasSource(own.obs)) return false;
+  if (own.obs === null || master.obs === null || !isCurrent(master) || !hasSource(own.obs)) return false;
+  compareContent(k, turn, master, own);
+  if (hasOtherWal(own, master.obs)) {
+    const isRestored = walVerdict(own, master.obs) === 'restored';
+    leaveDeadEnd(k, turn, role, own.obs, isRestored ? aheadMark(master.obs) : undefined);
+    return true;
+  }
+  if (master.comparedWithStart === master.obs.startedAt) return false;
   const verdict = compare(k, turn, master, own, master);
   if (verdict !== 'behind') return verdict === 'asking';
   const leftAt = role.leftAt;
@@ -97,11 +147,7 @@ function compare(
 }
 
 function isAheadOnSameTimeline(standby: Observation, master: Observation): boolean {
-  if (!standby.inRecovery || standby.timeline !== master.timeline) return false;
-  if (standby.received <= master.received && !wasAheadOf(standby, master)) return false;
-  if (standby.registry === null || standby.registry.promotionId !== master.registry?.promotionId)
-    return false;
-  return !hasUnrecordedPromotion(master) && standby.diverged !== true && !hasOwnWal(standby, master);
+  return standby.received > master.received && isSameSpan(standby, master) && !hasOwnWal(standby, master);
 }
 
 /** The backup is older than this node's last promotion. */

@@ -3,10 +3,12 @@
  */
 
 import type pg from 'pg';
-import { startupPolls } from '../../core/model/types.js';
+import type { WalComparisonRequest } from '../../core/model/effects.js';
+import { startupPolls, type WalVerdict } from '../../core/model/types.js';
 import type { Emit, Probe } from '../../ports.js';
 import { discardClient, openClient, queryWithDeadline, withClient } from '../client/connect.js';
 import { classifyFailure, isInternalError, speaksProtocol } from '../client/failure.js';
+import { compareWal } from './wal-comparison.js';
 
 export class PostgresProbe implements Probe {
   readonly #ownConninfo: string;
@@ -47,6 +49,12 @@ export class PostgresProbe implements Probe {
     const options = { applicationName: 'pgkeeper probe', connectTimeoutMs: deadlineMs };
     const emit = (passed: boolean): void => this.#emit({ kind: 'standby-probe', voter, passed });
     withClient(conninfo, options, (client) => mayOpenGate(client, deadlineMs)).then(emit, () => emit(false));
+  }
+
+  compareWal(request: WalComparisonRequest): void {
+    const emit = (verdict: WalVerdict): void =>
+      this.#emit({ kind: 'wal-compared', voter: request.voter, verdict });
+    compareWal(request, this.#ownConninfo).then(emit, () => emit('failed'));
   }
 }
 

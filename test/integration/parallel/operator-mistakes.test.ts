@@ -89,6 +89,34 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
     await assertCopied(old, await three.untilTakenOver(old, since), wall);
   });
 
+  step('a restored master that has written past its standbys is fenced too, and no row is lost', async () => {
+    const [old, early, late] = await settled();
+    // A backup has no slots, so these standbys cannot stream from the restored server before its worker runs.
+    await three.untilStreamingBySlot();
+    await restore(old, async () => {
+      for (const { worker } of [early, late]) worker.killNow();
+      await losePower(old);
+      for (const { server } of [early, late]) server.kill();
+    });
+    const [since, wall] = [performance.now(), Date.now()];
+    for (const { server } of [early, late, old]) await startKilled(server);
+    await old.server.query(
+      `set synchronous_commit = local; create table after_cut as select generate_series(1, 400000)`,
+    );
+    early.worker.start();
+    await until(`${early.name} leaves the master`, async () => {
+      const rows = await early.server.poll(`select where current_setting('primary_conninfo') ~ 'no-server'`);
+      return rows.length > 0;
+    });
+    assert.ok(reasonsOf(early, wall).includes('wal-differs'));
+    old.worker.start();
+
+    await until('the old master notices', () => reasonsOf(old, wall).includes('master-behind'));
+    assert.ok(!reasonsOf(old, wall).includes('lease-kept'));
+    late.worker.start();
+    await assertCopied(old, await three.untilTakenOver(old, since), wall);
+  });
+
   step('a master that is restored after a failover gets a fresh copy', async () => {
     const [old] = await settled();
     const [since, wall] = [performance.now(), Date.now()];

@@ -2,11 +2,14 @@
  * Probes on new connections: whether a peer reaches the master, and whether the local server accepts
  * sessions.
  */
+import type { ComparedServer, WalComparisonRequest } from '../../../src/core/model/effects.js';
+import type { WalVerdict } from '../../../src/core/model/types.js';
 import type { Emit, Probe } from '../../../src/ports.js';
 import { targetOf } from './configuration.js';
 import type { Host } from './host.js';
 import { Connection, type Machine } from './network.js';
 import type { Server } from './server.js';
+import { holds } from './wal.js';
 
 /**
  * Connects and runs SELECT 1, or `work`. The outcome is null if the server refused or did not respond in
@@ -45,6 +48,8 @@ function ask(
   );
 }
 
+const forkSearchMs = 50;
+
 export class ProbeModel implements Probe {
   readonly #host: Host;
   readonly #emit: Emit;
@@ -81,6 +86,22 @@ export class ProbeModel implements Probe {
     const standby = this.#host.server.around.serverNamed(targetOf(conninfo).host);
     if (standby === undefined) emit(false);
     else ask(this.#host, standby, deadlineMs, null, (outcome) => emit(outcome === 'answered'));
+  }
+
+  /** The network is left out. Only the search for a fork takes time. */
+  compareWal(request: WalComparisonRequest): void {
+    const { server } = this.#host;
+    const [master, standby] = [request.master, request.standby].map(({ conninfo }: ComparedServer) =>
+      conninfo === null ? server : server.around.serverNamed(targetOf(conninfo).host),
+    );
+    const emit = (verdict: WalVerdict) => this.#emit({ kind: 'wal-compared', voter: request.voter, verdict });
+    if (master === undefined || standby === undefined) return emit('failed');
+    const { replayed, hasOwnWal } = standby.recovery;
+    const isChanged = master.inRecovery || master.branch.tli !== standby.branch.tli || replayed > master.end;
+    if (isChanged) return emit('failed');
+    const isGone = replayed < master.recovery.walFrom;
+    if (isGone || holds(master.branch, master.end, standby.branch, replayed)) return emit('same');
+    server.around.world.after(forkSearchMs, () => emit(hasOwnWal ? 'differs' : 'restored'));
   }
 
   probeOwn(deadlineMs: number): void {

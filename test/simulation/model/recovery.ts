@@ -40,6 +40,8 @@ export class Recovery {
   registryIsLocked = false;
   /** The server has written WAL of its own, so pg_rewind finds no record where a later timeline forked. */
   hasOwnWal = false;
+  /** A backup lacks the slots through which the standbys stream. */
+  lacksSlots = false;
   promoteRequested = false;
   /** The first WAL file of the coming timeline exists, and its timeline number is higher by this much. */
   nextFile = 0;

@@ -166,6 +166,7 @@ export class WalReceiver {
 function refuseStart(standby: Server, upstream: Server): string | null {
   const theirs = upstream.branch.tli;
   const ours = standby.branch.tli;
+  if (upstream.recovery.lacksSlots) return 'replication slot does not exist';
   if (standby.end < upstream.recovery.walFrom) return 'requested WAL segment has already been removed';
   if (theirs < ours) return `highest timeline ${theirs} of the primary is behind recovery timeline ${ours}`;
   if (theirs === ours && standby.end > upstream.end + fileBytes)

@@ -162,6 +162,7 @@ const events: readonly KeeperEvent[] = [
     { kind: 'own-probe', alive: ok },
     { kind: 'own-probe', alive: ok, internalError: 'x' },
     { kind: 'standby-probe', voter: 'n2', passed: ok },
+    { kind: 'wal-compared', voter: 'n2', verdict: ok ? 'same' : 'restored' },
     { kind: 'server-retired', ok, detail: 'x' },
     { kind: 'server-started', ok, detail: 'x' },
     { kind: 'server-rejoined', ok, detail: 'x' },

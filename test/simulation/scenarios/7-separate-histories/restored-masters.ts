@@ -8,7 +8,7 @@ import type { Commit } from '../steps/streams.js';
 const setting = { nodes: 3, names: 'ANY 1 (n1, n2, n3)' };
 
 /** Returns an acknowledged commit that the backup lacks. The standbys and their workers run afterwards. */
-function restoreMaster(stage: Stage): Commit {
+function restoreMaster(stage: Stage, writes = 100): Commit {
   const { server } = stage.host('n1');
   const backup = server.end;
   server.append(5000);
@@ -17,10 +17,21 @@ function restoreMaster(stage: Stage): Commit {
   stage.powerOff('n1', 'n2', 'n3');
   server.branch = stage.cluster.newBranch(server.branch.tli, server.branch, backup, 'n1');
   server.end = backup;
-  server.append(100);
+  server.append(writes);
   stage.bootServerFirst('n2');
   stage.bootServerFirst('n3');
   stage.run(1000);
+  return commit;
+}
+
+/** The restored server runs and is ahead of its standbys. No worker runs. */
+function restoreUnseen(stage: Stage): Commit {
+  const commit = restoreMaster(stage, 50_000);
+  for (const name of ['n2', 'n3']) stage.host(name).killWorker();
+  stage.server('n1').recovery.lacksSlots = true;
+  stage.host('n1').powerOn();
+  stage.server('n1').start();
+  stage.run(20_000);
   return commit;
 }
 
@@ -62,7 +73,7 @@ export const restoredMasters: readonly Scenario[] = [
   },
   {
     name: 'I31 a restored master writes past its standbys before its worker starts',
-    why: 'the positions no longer show that the standbys have WAL which it lacks',
+    why: 'neither the positions nor the WAL that it has left show that it lacks WAL of the standbys',
     setting,
     script(stage) {
       const commit = restoreMaster(stage);
@@ -71,6 +82,7 @@ export const restoredMasters: readonly Scenario[] = [
       for (const name of ['n2', 'n3']) stage.untilDecided(name, 'master-behind-seen');
       stage.run(500);
       stage.server('n1').append(50_000);
+      stage.server('n1').recovery.walFrom = stage.server('n1').end;
       stage.run(45_000);
       stage.host('n1').startWorker();
       stage.expect('the master has the commit', stage.has(stage.untilAnyMaster(['n1', 'n2', 'n3']), commit));
@@ -78,8 +90,49 @@ export const restoredMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a standby that was ahead of its master leaves a mark',
-      replacements: one('core/roles/restored-master.js', ' && !wasAheadOf(standby, master)', ''),
+      replacements: one('core/roles/restored-master.js', 'wasAheadOf(obs, ours)', 'false'),
       shows: /the master has the commit|is master|^S\d/,
+    },
+  },
+  {
+    name: 'I31 a restored master writes past its standbys before any worker sees it',
+    why: 'only the WAL itself shows that it lacks their commits',
+    setting,
+    script(stage) {
+      const commit = restoreUnseen(stage);
+      stage.host('n1').startWorker();
+      stage.untilDecided('n1', 'master-behind');
+      stage.expectNotDecided('lease-kept');
+      stage.server('n1').recovery.lacksSlots = false;
+      for (const name of ['n2', 'n3']) stage.host(name).startWorker();
+      stage.expect('the master has the commit', stage.has(stage.untilAnyMaster(['n1', 'n2', 'n3']), commit));
+      stage.untilDecided('n1', 'rejoined');
+    },
+    without: {
+      rule: 'a master whose WAL differs from that of all its standbys fences itself',
+      replacements: one('core/roles/restored-master.js', ' ?? passedStandby(k, turn, nodes, ours)', ''),
+      shows: /master-behind|^S\d/,
+    },
+  },
+  {
+    name: 'I31 a standby sees a restored master that has written past it',
+    why: 'its next attempt to stream would overwrite its WAL',
+    setting,
+    script(stage) {
+      const commit = restoreUnseen(stage);
+      for (const name of ['n2', 'n3']) stage.host(name).startWorker();
+      for (const name of ['n2', 'n3']) stage.untilDecided(name, 'wal-differs');
+      stage.run(1000);
+      stage.server('n1').recovery.lacksSlots = false;
+      stage.run(20_000);
+      stage.host('n1').startWorker();
+      stage.expect('the master has the commit', stage.has(stage.untilAnyMaster(['n1', 'n2', 'n3']), commit));
+      stage.untilDecided('n1', 'rejoined');
+    },
+    without: {
+      rule: 'a standby leaves a master that lacks its WAL',
+      replacements: one('core/roles/restored-master.js', 'hasOtherWal(own, master.obs)', 'false'),
+      shows: /^S\d/,
     },
   },
   {

@@ -1,0 +1,83 @@
+/**
+ * Asks whether the master has the WAL that a standby has replayed (I31). Positions cannot show that once the
+ * master is ahead. Only a standby that does not stream is compared, so a running cluster pays nothing.
+ */
+
+import { hasUnrecordedPromotion } from '../history/ranking.js';
+import { due, note, type Turn } from '../links/turn.js';
+import type { ComparedServer } from '../model/effects.js';
+import type { KeeperEvent } from '../model/events.js';
+import type { Keeper, Link } from '../model/state.js';
+import { type Observation, pollDeadlineMs, startupPolls, type WalVerdict } from '../model/types.js';
+
+const causes: Partial<Record<WalVerdict, string>> = {
+  restored: 'the master was restored or lost writes',
+  'cold-copy': 'one of them was started from a copy of the stopped master',
+  differs: 'the master was restored, or the standby ran without standby.signal',
+  overwritten:
+    'the master was restored, or the standby ran without standby.signal; streaming has overwritten that WAL, so a restart or promotion of the standby loses it',
+};
+
+/** True if both servers write or replay the WAL of the same promotion. */
+export function isSameSpan(standby: Observation, master: Observation): boolean {
+  if (!standby.inRecovery || standby.timeline !== master.timeline) return false;
+  if (standby.registry === null || standby.registry.promotionId !== master.registry?.promotionId)
+    return false;
+  return !hasUnrecordedPromotion(master) && standby.diverged !== true;
+}
+
+/** The verdict on these two polls. Null if none was asked for. */
+export function walVerdict({ obs, walComparison }: Link, master: Observation): WalVerdict | 'asking' | null {
+  if (obs === null || walComparison === null) return null;
+  return walComparison.subject === subjectOf(obs, master) ? walComparison.verdict : null;
+}
+
+/** True if the master lacks WAL that this standby has replayed. Streaming would overwrite that WAL (P47). */
+export function hasOtherWal(standby: Link, master: Observation): boolean {
+  const verdict = walVerdict(standby, master);
+  return verdict !== null && verdict in causes;
+}
+
+/** Starts a comparison, unless there is one for these polls. A failed one is repeated. */
+export function compareContent(k: Keeper, turn: Turn, master: Link, standby: Link): void {
+  const { obs, walComparison: last } = standby;
+  if (obs === null || master.obs === null || last?.verdict === 'asking') return;
+  if (obs.walReceiver?.status === 'streaming' || obs.fenced || !isSameSpan(obs, master.obs)) return;
+  const isAtEnd = obs.readToEnd && (obs.waitsForWal || obs.replayed >= obs.received);
+  if (!isAtEnd || obs.received > master.obs.received) return;
+  const subject = subjectOf(obs, master.obs);
+  if (last?.subject === subject && (last.verdict !== 'failed' || !due(k, turn, last.retryAt))) return;
+  const retryAt = k.now + k.settings.keepaliveTimeMs;
+  standby.walComparison = { subject, master: master.voter, verdict: 'asking', retryAt, said: last?.said };
+  turn.effects.push({
+    kind: 'compare-wal',
+    voter: standby.voter,
+    master: serverOf(k, master, master.obs),
+    standby: serverOf(k, standby, obs),
+    timeline: obs.timeline,
+    received: obs.received,
+    deadlineMs: startupPolls * pollDeadlineMs(k.settings),
+  });
+}
+
+export function ingestWalComparison(
+  k: Keeper,
+  turn: Turn,
+  { voter, verdict }: Extract<KeeperEvent, { kind: 'wal-compared' }>,
+): void {
+  const comparison = k.links.get(voter)?.walComparison;
+  if (comparison?.verdict !== 'asking') return;
+  comparison.verdict = verdict;
+  if (verdict === 'failed' || verdict === comparison.said) return;
+  comparison.said = verdict;
+  const why = causes[verdict];
+  if (why !== undefined) note(k, turn, 'wal-differs', { standby: voter, master: comparison.master, why });
+}
+
+function subjectOf(standby: Observation, master: Observation): string {
+  return [master.startedAt, master.inRecovery, standby.startedAt, standby.received, standby.replayed].join();
+}
+
+function serverOf(k: Keeper, link: Link, { startedAt }: Observation): ComparedServer {
+  return { conninfo: link === k.own ? null : link.conninfo, database: link.database, startedAt };
+}

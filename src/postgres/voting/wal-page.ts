@@ -1,0 +1,72 @@
+/** The record boundaries within one page of WAL. The headers read here are the same in versions 14 to 18. */
+
+export const pageBytes = 8192;
+
+/** XLogPageHeaderData. The first page of a segment has the long header. */
+const pageHeader = { flagsAt: 2, addressAt: 8, remainingAt: 16, shortBytes: 24, longBytes: 40 };
+const pageFlags = { continuesRecord: 1, longHeader: 2, overwritesRecord: 8 };
+/** XLogRecord. */
+const recordHeader = { previousAt: 8, infoAt: 16, managerAt: 17, bytes: 24 };
+/**
+ * The records of RM_XLOG_ID that can come first after recovery: CHECKPOINT_SHUTDOWN, PARAMETER_CHANGE,
+ * FPW_CHANGE, END_OF_RECOVERY and OVERWRITE_CONTRECORD.
+ */
+const afterRecovery: readonly number[] = [0x00, 0x60, 0x80, 0x90, 0xd0];
+
+export interface RecordHeader {
+  /** The position of the record before this one. */
+  readonly previous: bigint;
+  /** A server writes such a record first when it leaves recovery. */
+  readonly mayEndRecovery: boolean;
+}
+
+/** False for the unused rest of a segment after a WAL switch, and for what is left in a recycled segment. */
+export function isWritten(page: Buffer, address: bigint): boolean {
+  return page.readUInt16LE(0) !== 0 && page.readBigUInt64LE(pageHeader.addressAt) === address;
+}
+
+export function continuesRecord(page: Buffer): boolean {
+  return hasFlag(page, pageFlags.continuesRecord);
+}
+
+/** True if the server's recovery ended within the record that should continue on this page. */
+export function abandonsRecord(page: Buffer): boolean {
+  return hasFlag(page, pageFlags.overwritesRecord);
+}
+
+function hasFlag(page: Buffer, flag: number): boolean {
+  return (page.readUInt16LE(pageHeader.flagsAt) & flag) !== 0;
+}
+
+/**
+ * The offset of the record that contains the byte at `offset`. It is -1 for a record that began on an earlier
+ * page, and null if no record contains that byte.
+ */
+export function recordAround(page: Buffer, offset: number): number | null {
+  const first = hasFlag(page, pageFlags.longHeader) ? pageHeader.longBytes : pageHeader.shortBytes;
+  if (offset < first) return null;
+  let start = first + (continuesRecord(page) ? aligned(page.readUInt32LE(pageHeader.remainingAt)) : 0);
+  if (offset < start) return -1;
+  while (start < pageBytes) {
+    const length = page.readUInt32LE(start);
+    if (length < recordHeader.bytes) return null;
+    if (offset < start + aligned(length)) return start;
+    start += aligned(length);
+  }
+  return null;
+}
+
+/** Null if this page does not hold a whole record header at `start`. */
+export function recordAt(page: Buffer, start: number): RecordHeader | null {
+  if (start < 0 || start + recordHeader.bytes > pageBytes) return null;
+  if (page.readUInt32LE(start) < recordHeader.bytes) return null;
+  const operation = page.readUInt8(start + recordHeader.infoAt) & 0xf0;
+  return {
+    previous: page.readBigUInt64LE(start + recordHeader.previousAt),
+    mayEndRecovery: page.readUInt8(start + recordHeader.managerAt) === 0 && afterRecovery.includes(operation),
+  };
+}
+
+function aligned(length: number): number {
+  return Math.ceil(length / 8) * 8;
+}
