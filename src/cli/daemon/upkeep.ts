@@ -32,6 +32,11 @@ import { SettingsUpkeep } from './settings-upkeep.js';
 const upkeepMs = Number(process.env['PGKEEPER_TEST_UPKEEP_MS']) || 10_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
 const soonMs = 1000;
+/**
+ * How long slots are left alone after a role was taken or the master came back. A missing slot keeps a standby
+ * from streaming from a restored master, and the comparison of their WAL needs this time (I31).
+ */
+const slotPauseMs = 0.9 * soonMs;
 /** The pause after a deletion of old events that found less than a full batch. */
 const retentionPauseMs = 600_000;
 /** How often the upkeep asks whether the master's archiver is to be polled. */
@@ -82,6 +87,7 @@ export class WorkerUpkeep {
   #failuresSaid = '';
   #retentionAt = 0;
   #rehearsed = false;
+  #slotsAfter = 0;
 
   constructor(options: WorkerUpkeepOptions) {
     this.#options = options;
@@ -161,6 +167,8 @@ export class WorkerUpkeep {
     }
     if (!isCalm(view)) this.#archive.interrupt();
     if (!isCalm(view)) this.#logical.interrupt();
+    const findsMaster = view.state === 'standby:connected' && before.state !== view.state;
+    if (findsMaster || !isCalm(before)) this.#slotsAfter = performance.now() + slotPauseMs;
     if (view.nodes !== before.nodes || isCalm(view) !== isCalm(before)) this.soon();
   }
 
@@ -189,6 +197,7 @@ export class WorkerUpkeep {
       if (!isCalm(this.#view) || !this.#hadNodes) return;
       if (this.#view.state.startsWith('replica:')) return this.#tendReplica(client);
       if (!isMaster) await this.#rehearse();
+      if (performance.now() < this.#slotsAfter) return this.soon();
       const isEverywhere = this.#options.slotIsEverywhere();
       const isLeftAlone = this.#view.state === 'maintenance';
       const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
