@@ -24,8 +24,8 @@
 
 #include "gate.h"
 
-/* The present transaction has passed the first check, and needs the second. */
-static bool is_gated = false;
+/* The present transaction has done what a rollback would not undo. */
+static bool must_commit = false;
 
 /*
  * The worker must write the registry to get a lease at all, and an operator's
@@ -59,22 +59,57 @@ is_exempt(void)
 		MyBackendType == B_AUTOVAC_WORKER || is_pgkeeper_session();
 }
 
+static bool
+gate_applies(void)
+{
+	return GateIsArmed() && !is_exempt() && !RecoveryInProgress();
+}
+
 /*
- * Waits for the gate, and raises an error if it stays closed.  Returns true if
- * GateAfterCommit() must follow.
+ * Waits for the gate, and raises an error if it stays closed.  Returns false if
+ * the gate does not apply to this process.
  */
 bool
-GateBeforeCommit(void)
+GateAsk(void)
 {
-	if (!GateIsArmed() || is_exempt())
+	if (!gate_applies())
 		return false;
+	if (GateIsOpen())
+		return true;
 	while (!GateWait())
 	{
 		CHECK_FOR_INTERRUPTS();
-		/* An error could disable a subscription for good. */
+
+		/*
+		 * A worker that has copied a table drops its slot before it commits,
+		 * so it could not try again.
+		 */
 		if (!IsLogicalWorker())
 			GateReportClosed();
 	}
+	GateRestartSubscriptionOnError();
+	return true;
+}
+
+/*
+ * If the gate closes while such a statement runs, an error at its commit would
+ * leave it half done.  So it commits, and only the second check remains.  In a
+ * transaction block, the commit is a statement of its own, and is checked.
+ */
+void
+GateBeforeIrreversible(void)
+{
+	if (GateAsk() && !IsTransactionBlock())
+		must_commit = true;
+}
+
+/* The first check.  Returns true if GateAfterCommit() must follow. */
+bool
+GateBeforeCommit(void)
+{
+	if (!(must_commit ? gate_applies() : GateAsk()))
+		return false;
+	GateIgnoreCancel();
 	return true;
 }
 
@@ -97,8 +132,8 @@ standbys_have(XLogRecPtr lsn)
 
 /*
  * A cancel request ends PostgreSQL's wait for standbys, and the commit would
- * then be reported as a success.  So wait again, until there is nothing to
- * wait for.
+ * then be reported as a success.  cancel.c misses a request that came just
+ * before the commit.  So wait again, until there is nothing to wait for.
  *
  * SyncRepWaitForLSN() does not say why it returned.  But it resets waitLSN if
  * it has waited, and leaves it alone if the standbys have the record or are no
@@ -110,7 +145,7 @@ wait_for_standbys(XLogRecPtr lsn, bool is_commit)
 {
 	bool		has_waited = true;
 
-	while (has_waited && !ProcDiePending && !standbys_have(lsn))
+	while (has_waited && !ProcDiePending && GateIsArmed() && !standbys_have(lsn))
 	{
 		MyProc->waitLSN = lsn;
 		SyncRepWaitForLSN(lsn, is_commit);
@@ -134,49 +169,83 @@ end_without_answer(void)
 	InterruptPending = true;
 }
 
-/* Interrupts must be held. */
+/* The second check.  Interrupts must be held. */
 void
 GateAfterCommit(XLogRecPtr lsn, bool is_commit)
 {
+	bool		was_open;
+
 	wait_for_standbys(lsn, is_commit);
-	/* A termination just after a cancel request has cut that wait short. */
+	GateAllowCancel();
+
+	/*
+	 * A termination or the postmaster's death has cut that wait short.  For
+	 * the latter PostgreSQL raises no interrupt, so a subscription's worker
+	 * would go on and confirm the commit.
+	 */
 	if (ProcDiePending)
+	{
 		whereToSendOutput = DestNone;
-	if (!GateWait())
+		InterruptPending = true;
+	}
+	was_open = GateIsOpen();
+	if (!was_open && !GateWait())
 		end_without_answer();
+	if (!was_open || ProcDiePending)
+		GateRestartSubscriptionOnError();
+}
+
+/* For a record whose end is no longer known, but which is flushed. */
+static void
+after_flushed_record(void)
+{
+#if PG_VERSION_NUM >= 150000
+	GateAfterCommit(GetFlushRecPtr(NULL), false);
+#else
+	GateAfterCommit(GetFlushRecPtr(), false);
+#endif
+}
+
+/*
+ * A transaction without an ID or without WAL has changed nothing that a standby
+ * gets.  PostgreSQL does not wait for it either.
+ */
+static bool
+has_written(void)
+{
+	return TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		XactLastRecEnd != InvalidXLogRecPtr;
 }
 
 void
 GateXactCallback(XactEvent event, void *arg)
 {
+	/* The transaction has passed the first check, and needs the second. */
+	static bool is_gated = false;
+	static bool has_commit_record = false;
+
 	switch (event)
 	{
 		case XACT_EVENT_PRE_COMMIT:
-
-			/*
-			 * A transaction without an ID or without WAL has changed nothing
-			 * that a standby gets.  PostgreSQL does not wait for it either.
-			 */
-			is_gated = false;
-			if (TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-				XactLastRecEnd != InvalidXLogRecPtr)
-				is_gated = GateBeforeCommit();
+			has_commit_record = has_written();
+			is_gated = (GateSubscriptionWillConfirm() || has_commit_record) &&
+				GateBeforeCommit();
 			break;
 		case XACT_EVENT_PRE_PREPARE:
+			has_commit_record = false;
 			is_gated = GateBeforeCommit();
 			break;
 		case XACT_EVENT_COMMIT:
-			if (is_gated)
-				GateAfterCommit(XactLastCommitEnd, true);
-			break;
 		case XACT_EVENT_PREPARE:
-			/* The end of the record is no longer known, but it is flushed. */
-			if (is_gated)
-#if PG_VERSION_NUM >= 150000
-				GateAfterCommit(GetFlushRecPtr(NULL), false);
-#else
-				GateAfterCommit(GetFlushRecPtr(), false);
-#endif
+			must_commit = false;
+			if (is_gated && has_commit_record)
+				GateAfterCommit(XactLastCommitEnd, true);
+			else if (is_gated)
+				after_flushed_record();
+			break;
+		case XACT_EVENT_ABORT:
+			must_commit = false;
+			GateAllowCancel();
 			break;
 		default:
 			break;

@@ -39,6 +39,8 @@ typedef struct GateState
 {
 	/* When shared memory was created.  An order must name this value. */
 	uint64		run;
+	/* The postmaster's value of pg_keeper.gate. */
+	pg_atomic_uint32 is_enabled;
 	/* The gate is open before this time. */
 	pg_atomic_uint64 open_until;
 	/* The longest wait of a commit; 0 if the gate is not armed. */
@@ -83,6 +85,7 @@ GateShmemInit(void)
 		int			wait_ms = GateReadMark();
 
 		gate->run = gate_now();
+		pg_atomic_init_u32(&gate->is_enabled, gate_enabled);
 		pg_atomic_init_u64(&gate->open_until, 0);
 		pg_atomic_init_u32(&gate->wait_ms, wait_ms);
 		pg_atomic_init_u32(&gate->marked_ms, wait_ms);
@@ -146,14 +149,33 @@ GateTakeOrder(const char *order)
 		warned = true;
 }
 
-bool
-GateIsArmed(void)
+/*
+ * A process reads a new setting only between statements, so never while it
+ * waits.  The postmaster therefore passes the switch on.  It must take no lock,
+ * so it wakes nobody; a wait notices the change after its present slice.
+ */
+void
+GateAssignEnabled(bool is_enabled, void *extra)
 {
-	return gate_enabled && pg_atomic_read_u32(&gate->wait_ms) > 0;
+	if (!IsUnderPostmaster && gate != NULL)
+		pg_atomic_write_u32(&gate->is_enabled, is_enabled);
 }
 
 static bool
-gate_is_open(void)
+gate_is_enabled(void)
+{
+	return gate == NULL ? gate_enabled : pg_atomic_read_u32(&gate->is_enabled) != 0;
+}
+
+/* A signal handler may call this. */
+bool
+GateIsArmed(void)
+{
+	return gate_is_enabled() && pg_atomic_read_u32(&gate->wait_ms) > 0;
+}
+
+bool
+GateIsOpen(void)
 {
 	uint64		until;
 
@@ -194,7 +216,7 @@ GateWait(void)
 	uint64		deadline;
 	bool		is_open;
 
-	if (gate_is_open())
+	if (GateIsOpen())
 		return true;
 
 	deadline = gate_now() + pg_atomic_read_u32(&gate->wait_ms);
@@ -202,10 +224,10 @@ GateWait(void)
 	{
 		CHECK_FOR_INTERRUPTS();
 		ConditionVariablePrepareToSleep(&gate->changed);
-		if (!gate_is_open())
+		if (!GateIsOpen())
 			gate_sleep();
 		ConditionVariableCancelSleep();
-		is_open = gate_is_open();
+		is_open = GateIsOpen();
 	} while (!is_open && !ProcDiePending && gate_now() < deadline);
 	return is_open;
 }
@@ -231,11 +253,11 @@ GateReportClosed(void)
 const char *
 GateShowState(void)
 {
-	if (!gate_enabled)
+	if (!gate_is_enabled())
 		return "off";
 	if (gate == NULL || !GateIsArmed())
 		return "unarmed";
-	return gate_is_open() ? "open" : "closed";
+	return GateIsOpen() ? "open" : "closed";
 }
 
 static const char *

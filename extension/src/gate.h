@@ -17,7 +17,9 @@ extern bool gate_enabled;
 extern Size GateShmemSize(void);
 extern void GateShmemInit(void);
 extern void GateTakeOrder(const char *order);
+extern void GateAssignEnabled(bool is_enabled, void *extra);
 extern bool GateIsArmed(void);
+extern bool GateIsOpen(void);
 extern bool GateWait(void);
 extern void GateReportClosed(void);
 extern const char *GateShowState(void);
@@ -30,7 +32,21 @@ extern bool GateWriteMark(int wait_ms, int elevel);
 
 /* commit.c */
 extern void GateXactCallback(XactEvent event, void *arg);
+extern bool GateAsk(void);
+extern void GateBeforeIrreversible(void);
 extern bool GateBeforeCommit(void);
 extern void GateAfterCommit(XLogRecPtr lsn, bool is_commit);
+
+/* cancel.c */
+extern void GateIgnoreCancel(void);
+extern void GateAllowCancel(void);
+
+/* irreversible.c */
+extern bool GateIsIrreversibleStatement(Node *stmt);
+extern bool GateIsIrreversibleFunction(Oid function);
+
+/* subscription.c */
+extern bool GateSubscriptionWillConfirm(void);
+extern void GateRestartSubscriptionOnError(void);
 
 #endif							/* PG_KEEPER_GATE_H */

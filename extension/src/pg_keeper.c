@@ -18,6 +18,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/objectaccess.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -45,6 +46,7 @@ static shmem_request_hook_type prev_shmem_request_hook;
 #endif
 static shmem_startup_hook_type prev_shmem_startup_hook;
 static ProcessUtility_hook_type prev_ProcessUtility;
+static object_access_hook_type prev_object_access_hook;
 
 static void
 gate_shmem_request(void)
@@ -101,8 +103,10 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 {
 	/* The statement may be freed when it has run. */
 	bool		is_order = gives_order(pstmt->utilityStmt);
-	bool		is_gated = finishes_prepared(pstmt->utilityStmt) &&
-		!RecoveryInProgress() && GateBeforeCommit();
+	bool		is_gated = finishes_prepared(pstmt->utilityStmt) && GateBeforeCommit();
+
+	if (GateIsIrreversibleStatement(pstmt->utilityStmt))
+		GateBeforeIrreversible();
 
 	(prev_ProcessUtility ? prev_ProcessUtility : standard_ProcessUtility)
 		(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
@@ -115,6 +119,17 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 	}
 	if (is_order)
 		GateTakeOrder(gate_order);
+}
+
+/* PostgreSQL calls this when it prepares the call of a function. */
+static void
+gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
+				   int subId, void *arg)
+{
+	if (prev_object_access_hook)
+		prev_object_access_hook(access, classId, objectId, subId, arg);
+	if (access == OAT_FUNCTION_EXECUTE && GateIsIrreversibleFunction(objectId))
+		GateAsk();
 }
 
 static void
@@ -146,7 +161,7 @@ _PG_init(void)
 	DefineCustomBoolVariable("pg_keeper.gate",
 							 "Acknowledges commits only while the pgkeeper worker holds the lease.",
 							 NULL, &gate_enabled, true, PGC_SIGHUP, 0,
-							 NULL, NULL, NULL);
+							 NULL, GateAssignEnabled, NULL);
 	DefineCustomStringVariable(GATE_ORDER_NAME,
 							   "Passes an order of the pgkeeper worker to the commit gate.",
 							   NULL, &gate_order, "", PGC_SUSET,
@@ -172,5 +187,7 @@ _PG_init(void)
 	shmem_startup_hook = gate_shmem_startup;
 	prev_ProcessUtility = ProcessUtility_hook;
 	ProcessUtility_hook = gate_ProcessUtility;
+	prev_object_access_hook = object_access_hook;
+	object_access_hook = gate_object_access;
 	RegisterXactCallback(GateXactCallback, NULL);
 }

@@ -14,6 +14,7 @@ const versionFiles = [
   'parallel/switchover',
   'servers/assumptions',
   'servers/gate',
+  'servers/gate-subscription',
   'servers/half-rewound',
   'servers/harmful-settings',
   'servers/hba-trial',

@@ -1,11 +1,12 @@
 /** The commit gate on real servers, without workers. The test gives the orders. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import { disarmGate, GateLink } from '../../../src/postgres/voting/gate-link.js';
 import { until } from '../../../src/testbed/until.js';
+import { gateControls } from '../../support/gate-controls.js';
 import { gateFolder, gateSettings } from '../../support/gate-module.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
 
@@ -15,65 +16,9 @@ if (skip) console.error(`!! NOT TESTED: ${skip}`);
 
 describe('the commit gate', { concurrency: false, skip }, () => {
   const pair = new ServerPair();
-  const clients: pg.Client[] = [];
   const closed = { code: '25006', message: /commit gate of pgkeeper is closed/ };
-  const run = (sql: string) => pair.master.query(sql);
-  const show = async (name: string, server = pair.master) =>
-    (await server.query<{ value: string }>('select current_setting($1) as value', [`pg_keeper.${name}`]))[0]
-      ?.value;
-  const has = async (g: number) => (await run(`select from t where g = ${g}`)).length > 0;
-
-  /** `forMs`: how long the gate stays open from now. */
-  async function order(forMs: number | 'forever', waitMs = 300): Promise<void> {
-    const time = forMs === 'forever' || forMs === 0 ? forMs : Number(await show('gate_clock')) + forMs;
-    await run(`set pg_keeper.gate_order = '${await show('gate_run')} ${waitMs} ${time}'`);
-  }
-
-  async function session(user = 'postgres'): Promise<pg.Client> {
-    const client = await pair.master.connect(user);
-    clients.push(client);
-    return client;
-  }
-
-  /** Starts a statement, and returns when its backend shows that wait event. */
-  async function waiting(client: pg.Client, sql: string, event: string) {
-    const pid = (await client.query('select pg_backend_pid() as pid')).rows[0].pid;
-    let isOver = false;
-    const outcome = client
-      .query(sql)
-      .then(
-        () => 'success',
-        (error) => error.code ?? error.message,
-      )
-      .finally(() => {
-        isOver = true;
-      });
-    const untilWaiting = () =>
-      until(
-        `the statement waits for ${event}`,
-        async () => {
-          assert.ok(!isOver, 'the statement has ended');
-          return (
-            (await run(`select from pg_stat_activity where pid = ${pid} and wait_event = '${event}'`))
-              .length > 0
-          );
-        },
-        10_000,
-      );
-    await untilWaiting();
-    return { pid, outcome, untilWaiting };
-  }
-
-  /** A new session shows a setting once the postmaster has it. Commits wait only when the checkpointer has it too. */
-  async function waitFor(standbys: string): Promise<void> {
-    await pair.master.changeSettings({ synchronous_standby_names: standbys });
-    await until(
-      'the setting shows',
-      async () =>
-        (await run('show synchronous_standby_names'))[0]?.['synchronous_standby_names'] === standbys,
-    );
-    await run('checkpoint');
-  }
+  const { run, show, has, order, session, waiting, waitFor, switchGate, killPostmaster, endSessions } =
+    gateControls(pair);
 
   before(async () => {
     await pair.create({
@@ -86,8 +31,9 @@ describe('the commit gate', { concurrency: false, skip }, () => {
       create procedure twice(g int) language plpgsql as $$ begin insert into t values (g); commit; insert into t values (-g); end $$`);
   });
 
+  afterEach(endSessions);
+
   after(async () => {
-    await Promise.all(clients.map((client) => client.end().catch(() => undefined)));
     await pair.remove();
   });
 
@@ -127,6 +73,58 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     const analysed = `select from pg_stat_user_tables where relname = 'busy' and last_autoanalyze is not null`;
     await until('autovacuum has analysed the table', async () => (await run(analysed)).length > 0);
     assert.equal((await run(`select from pg_class where relname = 'scratch'`)).length, 0);
+  });
+
+  test('refuses what a rollback would not undo before it acts', async () => {
+    const [used, spare] = ['used', 'spare'].map((name) => join(pair.folder, name)) as [string, string];
+    await order('forever');
+    for (const sql of [
+      `copy (select where false) to program 'mkdir ${used} ${spare}'`,
+      `create tablespace used location '${used}'`,
+      'create database kept',
+      `create sequence counter; select pg_replication_origin_create('origin')`,
+    ])
+      await run(sql);
+    const state = async () => ({
+      files: [used, spare].map((path) => readdirSync(path, { recursive: true })),
+      databases: readdirSync(join(pair.master.dataDirectory, 'base')),
+      rows: await run(`select last_value, pg_replication_origin_progress('origin', false) from counter`),
+    });
+    const before = await state();
+    await order(0, 20);
+    for (const sql of [
+      'drop database kept',
+      'drop database kept with (force)',
+      'create database more',
+      'alter database kept set tablespace used',
+      'drop tablespace used',
+      `create tablespace spare location '${spare}'`,
+      `copy t from program 'touch ${spare}/ran'`,
+      `select setval('counter', 7)`,
+      `do $$ begin perform setval('counter', 7, false); end $$`,
+      `select pg_logical_emit_message(false, 'a', 'text')`,
+      `select pg_logical_emit_message(false, 'a', 'bytes'::bytea)`,
+      `select pg_create_restore_point('a')`,
+      `select pg_replication_origin_advance('origin', '1/0')`,
+      `select pg_replication_origin_drop('origin')`,
+      'create index concurrently on t (g)',
+    ])
+      await assert.rejects(run(sql), closed, sql);
+    assert.deepEqual(await state(), before);
+    assert.deepEqual(await pair.master.query('select from pg_index where not indisvalid'), []);
+    await pair.master.query('select', [], 'postgres', 'kept');
+    await order('forever');
+    await run('drop tablespace used');
+  });
+
+  test('lets such a statement finish if it closes meanwhile, and gives no answer', async () => {
+    const holder = await session();
+    await holder.query(`begin; comment on database kept is 'locked'`);
+    const { outcome } = await waiting(await session(), 'drop database kept', 'object');
+    await order(0);
+    await holder.query('rollback');
+    assert.match(await outcome, /Connection terminated/);
+    assert.deepEqual(await run(`select from pg_database where datname = 'kept'`), []);
   });
 
   test('closes by itself when the time is over', async () => {
@@ -180,20 +178,43 @@ describe('the commit gate', { concurrency: false, skip }, () => {
       `commit prepared 'one'`,
       `begin; insert into t values (13); prepare transaction 'two'`,
     ]) {
-      const client = await session();
-      const wait = await waiting(client, sql, 'SyncRep');
+      const wait = await waiting(await session(), sql, 'SyncRep');
       for (let i = 0; i < 2; i++) {
-        const warned = new Promise((resolve) => client.once('notice', resolve));
         await run(`select pg_cancel_backend(${wait.pid})`);
-        await warned;
         await wait.untilWaiting();
       }
       waits.push(wait);
     }
+    assert.deepEqual([await has(10), await has(11), await has(12)], [false, false, false]);
     await waitFor('n2');
     await run(`set synchronous_commit = local; insert into t values (14)`);
     assert.deepEqual(await Promise.all(waits.map(({ outcome }) => outcome)), Array(4).fill('success'));
     await run(`commit prepared 'two'`);
+  });
+
+  test('lets the retry of a cancelled commit wait for the standbys too', async () => {
+    await run('create table once (id int primary key)');
+    await waitFor('absent');
+    const sql = 'insert into once values (1) on conflict do nothing';
+    const first = await waiting(await session(), sql, 'SyncRep');
+    await run(`select pg_cancel_backend(${first.pid})`);
+    const retry = await waiting(await session(), sql, 'transactionid');
+    await waitFor('');
+    assert.deepEqual([await first.outcome, await retry.outcome], ['success', 'success']);
+  });
+
+  test('lets a client cancel a commit that waits for a lock, and the statement after a commit', async () => {
+    await waitFor('absent');
+    const client = await session();
+    const first = await waiting(client, 'insert into t values (16); notify a', 'SyncRep');
+    const second = await waiting(await session(), 'insert into t values (17); notify a', 'object');
+    await run(`select pg_cancel_backend(${second.pid})`);
+    assert.equal(await second.outcome, '57014');
+    await waitFor('');
+    assert.equal(await first.outcome, 'success');
+    const sleep = await waiting(client, 'select pg_sleep(60)', 'PgSleep');
+    await run(`select pg_cancel_backend(${sleep.pid})`);
+    assert.equal(await sleep.outcome, '57014');
   });
 
   test('reports no success when a termination follows the cancel request at once', async () => {
@@ -256,10 +277,7 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     await waitFor('');
     const atGate = `select from pg_stat_activity where pid = ${pid} and wait_event = 'Extension'`;
     await until('the commit waits for the gate', async () => (await run(atGate)).length > 0);
-    process.kill(
-      parseInt(readFileSync(join(pair.master.dataDirectory, 'postmaster.pid'), 'utf8'), 10),
-      'SIGKILL',
-    );
+    killPostmaster();
     assert.match(await outcome, /Connection terminated/);
     await until('the server starts again', () => pair.master.start().then(() => true), 30_000, 500);
     assert.doesNotMatch(pair.master.log(), /PANIC/);
@@ -274,14 +292,32 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     });
   });
 
-  test('opens by the setting, without a worker', async () => {
-    await run('alter system set pg_keeper.gate = off');
-    await run('select pg_reload_conf()');
-    await until('the gate is off', async () => (await show('gate_state')) === 'off');
+  test('opens by the setting, without a worker, and frees every waiter', async () => {
+    await order('forever', 600_000);
+    await waitFor('absent');
+    const committed = await waiting(await session(), 'insert into t values (34)', 'SyncRep');
+    await order(0, 600_000);
+    await waitFor('');
+    const waits = [committed];
+    for (const sql of ['insert into t values (35)', 'call twice(36)', `select setval('counter', 7)`])
+      waits.push(await waiting(await session(), sql, 'Extension'));
+    await switchGate(false);
+    assert.deepEqual(await Promise.all(waits.map(({ outcome }) => outcome)), Array(4).fill('success'));
     await run('insert into t values (31)');
-    await run('alter system reset pg_keeper.gate');
-    await run('select pg_reload_conf()');
-    await until('the gate is closed', async () => (await show('gate_state')) === 'closed');
+    await switchGate(true);
+    assert.equal(await show('gate_state'), 'closed');
+  });
+
+  test('lets a client cancel its wait for standbys once it is switched off', async () => {
+    await order('forever');
+    await waitFor('absent');
+    const { pid, outcome } = await waiting(await session(), 'insert into t values (37)', 'SyncRep');
+    await switchGate(false);
+    await run(`select pg_cancel_backend(${pid})`);
+    assert.equal(await outcome, 'success');
+    await waitFor('');
+    await order(0);
+    await switchGate(true);
   });
 
   test('is not armed in a copy of the server', async () => {
