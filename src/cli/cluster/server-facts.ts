@@ -97,7 +97,7 @@ export interface ServerFacts {
   readonly fileMistake: string | null;
   /** Ordinary connections still free. */
   readonly freeConnections: number;
-  /** Lines of pg_hba.conf that let clients of other hosts in; null = hidden from this role. */
+  /** Lines of pg_hba.conf that let clients of other hosts in; null = hidden from this role. Print them with maskRules. */
   readonly clientRules: readonly string[] | null;
 }
 
@@ -179,7 +179,8 @@ const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || 
 
 const clientRulesSql = `
 select concat_ws(' ', type, array_to_string(database, ','), array_to_string(user_name, ','), address, netmask, auth_method,
-  array_to_string(options, ' ')) as rule
+  (select string_agg(case when o ~ '[\\s,"#]' then regexp_replace(replace(o, '"', '""'), '=(.*)', '="\\1"') else o end, ' ')
+    from unnest(options) as o)) as rule
 from pg_hba_file_rules
 where error is null and type like 'host%' and auth_method <> 'reject' and database <> '{replication}'
   and address not in ('127.0.0.1', '::1', 'localhost', 'samehost')`;

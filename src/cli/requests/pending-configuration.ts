@@ -1,4 +1,5 @@
 /** Reads what a restart of one server would change, and what would keep that server from starting. */
+import { maskRuleError } from '../../settings/hba/secrets.js';
 import type pg from 'pg';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
@@ -75,7 +76,7 @@ export async function readConfiguration(client: pg.Client): Promise<Configuratio
     next: Object.fromEntries(
       limits.map((row) => [row.name, parseInteger(nextOf(row)) ?? Number(row.setting)]),
     ),
-    errors: [...files.flatMap((row) => errorOf(row, pending)), ...hba.map(({ error }) => error)],
+    errors: [...files.flatMap((row) => errorOf(row, pending)), ...hba.map(({ error }) => maskRuleError(error))],
   };
 }
 

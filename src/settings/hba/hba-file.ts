@@ -1,5 +1,6 @@
 /** One node's pg_hba.conf: reads it together with the server's view of it, and replaces it. */
 
+import { maskRuleError } from './secrets.js';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import type pg from 'pg';
 import { type HbaFileRules, type HbaPlace, readFileRules } from '../../postgres/registry/hba.js';
@@ -70,7 +71,7 @@ export async function fileProblems({ path, errors, block }: HbaFile): Promise<re
   return [
     ...errors
       .filter((one) => !isIn(block, one))
-      .map((one) => `the server cannot reload, because of ${placeText(one)}: ${one.error}`),
+      .map((one) => `the server cannot reload, because of ${placeText(one)}: ${maskRuleError(one.error)}`),
     ...(await accessProblems(path)),
     ...owner,
   ];
@@ -87,5 +88,5 @@ export async function replaceHbaFile(
   const [first] = (await readFileRules(client)).errors;
   if (first === undefined) return;
   await rewriteFileAsync(path, bytesOfText(text));
-  throw new Error(`the server would not load ${placeText(first)}: ${first.error}`);
+  throw new Error(`the server would not load ${placeText(first)}: ${maskRuleError(first.error)}`);
 }

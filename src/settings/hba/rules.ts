@@ -2,14 +2,9 @@
  * The rules of pg_hba.conf in one form, from a text or from pg_hba_file_rules. Pure. Only PostgreSQL judges
  * whether a text is valid. This file reads a valid text, to find out whom it admits.
  */
+import { fieldsOf, type Token } from '../../text/authentication-lines.js';
 import type { HbaPlace, HbaRule } from '../../postgres/registry/hba.js';
 import { type Network, networkOf } from './addresses.js';
-
-export interface Token {
-  readonly text: string;
-  /** A quoted word is a name, never a keyword. */
-  readonly isQuoted: boolean;
-}
 
 export interface Rule {
   readonly type: string;
@@ -42,19 +37,6 @@ export function ruleLinesOf(text: string): readonly RuleLine[] {
     [joined, number] = ['', index + 2];
   }
   return found;
-}
-
-function fieldsOf(line: string): RuleLine['fields'] {
-  const fields: Token[][] = [];
-  let continuesList = false;
-  for (const [, word, comma] of line.matchAll(/#.*|((?:"[^"]*"?|[^ \t\r,#"])+)(,?)/gs)) {
-    if (word === undefined) break;
-    const text = word.replace(/"((?:[^"]|"")*)"?/g, (_, inner: string) => inner.replaceAll('""', '"'));
-    if (!continuesList) fields.push([]);
-    fields.at(-1)?.push({ text, isQuoted: word.startsWith('"') });
-    continuesList = comma === ',';
-  }
-  return fields;
 }
 
 export function sharedRulesOf(text: string): readonly Rule[] {

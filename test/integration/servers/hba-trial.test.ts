@@ -68,6 +68,19 @@ test("the server's program names each bad line", async () => {
   assert.deepEqual(await verdictOn(tls, true), { problems: [], lockouts: [], warnings: [] });
 });
 
+test('no message about a bad line has its password', async () => {
+  const ldap = 'host all app all ldap ldapserver=localhost ldapbasedn=x';
+  const lines = [
+    `${ldap} ldapbindpasswd=my hunter2`,
+    `${ldap} ldapbindpasswd=my,hunter2=x`,
+    'host all app all ldapbindpasswd=hunter2',
+    'host all app all radius radiusservers=127.0.0.1 radiussecrets="hunter2,,"',
+  ];
+  const { problems } = await verdictOn(lines.join('\n'));
+  assert.equal(problems.length, lines.length, problems.join('\n'));
+  assert.doesNotMatch(problems.join(), /hunter2/);
+});
+
 test("a rule for a group or for this host can be a lockout, and one for the superuser's socket is a warning", async () => {
   await client.query('create role staff; create role inner_staff in role staff');
   const rule = 'host all +staff samehost reject';

@@ -117,4 +117,7 @@ test('client rules that only the master has are a warning that lists the missing
   assert.deepEqual(others, []);
   assert.deepEqual([found?.level, found?.node], ['warning', 'n3']);
   assert.deepEqual(found?.mend?.split('\n').slice(1), [app]);
+  const ldap = 'host all all all ldap ldapbindpasswd="two words" ldapport=389';
+  const [masked] = say([ldap], [ldap.replace('two', 'other')]);
+  assert.equal(masked?.mend?.split('\n')[1], 'host all all all ldap ldapbindpasswd=******** ldapport=389');
 });

@@ -1,8 +1,10 @@
 /** `pgkeeper hba`: shows the client rules that all nodes share, or replaces them. */
 
+import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
+import { refusal } from '../../terminal/refusals.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/registry/hba.js';
-import { textOfBytes } from '../../../process/raw-text.js';
+import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
@@ -41,7 +43,7 @@ export async function runHba(options: HbaOptions): Promise<ExitCode> {
     : onMaster(conninfo, (session) =>
         withAnswers(session, 'hba', (answers) => change(session, answers, given, isDry, timeoutMs)),
       ));
-  const rules = given ?? stored?.rules ?? Buffer.alloc(0);
+  const rules = bytesOfText(maskRules(textOfBytes(given ?? stored?.rules ?? Buffer.alloc(0))));
   if (options.json === true)
     printJson({
       rules: textOfBytes(rules),
@@ -60,7 +62,7 @@ export async function runHba(options: HbaOptions): Promise<ExitCode> {
   return nodes.some(({ state }) => state === 'waiting') ? exitCodes.timeout : exitCodes.done;
 }
 
-/** Only the rules go to stdout, byte for byte, so that they can be edited and given back. */
+/** Only the rules go to stdout, byte for byte but for passwords, so that they can be edited and given back. */
 function printRules(rules: Buffer, nodes: readonly HbaOutcome[]): void {
   if (rules.length === 0) say('the nodes share no client rules; to give them some: pgkeeper hba --file FILE');
   else if (process.stdout.isTTY) print(textOfBytes(rules).replaceAll('\r\n', '\n').trimEnd());
@@ -81,12 +83,13 @@ async function show({ client }: Session, answers: NodeAnswers): Promise<Result> 
 async function change(
   master: Session,
   answers: NodeAnswers,
-  rules: Buffer,
+  given: Buffer,
   isDry: boolean,
   timeoutMs: number,
 ): Promise<Result> {
   const { cluster } = await answers.read();
   await beginChange(master, cluster, 'hba');
+  const rules = await withStoredPasswords(master, given);
   const checked = await checkOnNodes(master, answers, rules, timeoutMs);
   const warnings = [...checked.warnings, ...secretWarnings(rules)];
   const replicas = replicasOf(cluster.registry).map(({ name }) => name);
@@ -102,6 +105,16 @@ async function change(
   );
   const stored = await readStoredRules(master.client, 'current');
   return { stored, nodes: nodes.map((node) => outcomeOn(node, setAt)), warnings };
+}
+
+async function withStoredPasswords({ client }: Session, given: Buffer): Promise<Buffer> {
+  const stored = (await readStoredRules(client, 'current'))?.rules ?? Buffer.alloc(0);
+  const { text, unknown } = unmaskRules(textOfBytes(given), textOfBytes(stored));
+  if (unknown.length === 0) return bytesOfText(text);
+  throw refusal(
+    exitCodes.usage,
+    unknown.map((line) => `line ${line} has ${mask} for a password, and is not one of the stored lines; write the password there`),
+  );
 }
 
 function secretWarnings(rules: Buffer): readonly string[] {

@@ -1,5 +1,6 @@
 /** `pgkeeper init`: checks everything and decides everything, before the first change. */
 
+import { maskRuleError } from '../../../settings/hba/secrets.js';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { formatConninfo, keywordOf } from '../../../core/formats/conninfo.js';
@@ -220,7 +221,7 @@ function notMaster(): Error {
 
 function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: SettingValues): void {
   if (facts.isStandby) throw notMaster();
-  if (facts.fileMistake !== null) throw refused(facts.fileMistake, ['Correct that line first.']);
+  if (facts.fileMistake !== null) throw refused(maskRuleError(facts.fileMistake), ['Correct that line first.']);
   if (facts.schema.kind === 'foreign')
     throw refused(facts.schema.detail, [
       'If pg_keeper 1.0 or 2.0 made it, see docs/from-pg-keeper.md. Otherwise give another database with -d.',

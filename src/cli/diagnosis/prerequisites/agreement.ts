@@ -1,5 +1,6 @@
 /** Checks the settings that must agree on all nodes, because any node may become master. Pure. */
 
+import { mask, maskRules } from '../../../settings/hba/secrets.js';
 import { placeOf } from '../../../core/formats/conninfo.js';
 import type { Wish } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
@@ -228,7 +229,10 @@ function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]
         `pg_hba.conf of ${registry.master} has client rules that ${name} does not have: after a failover to it they may be refused`,
         [
           'add these lines to the rules that pgkeeper hba shows, and give them to every node with pgkeeper hba --file FILE:',
-          ...missing,
+          ...missing.map(maskRules),
+          ...(missing.some((rule) => maskRules(rule) !== rule)
+            ? [`a line with ${mask} has a password: copy that line from pg_hba.conf of ${registry.master} to that of ${name} instead`]
+            : []),
         ].join('\n'),
       ),
     ];
