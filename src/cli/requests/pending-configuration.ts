@@ -1,10 +1,11 @@
 /** Reads what a restart of one server would change, and what would keep that server from starting. */
-import { maskRuleError } from '../../settings/hba/secrets.js';
+
 import type pg from 'pg';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { mayRestartSql } from '../../postgres/reports/restart-request.js';
 import { standbyLimits } from '../../process/standby-limits.js';
+import { maskRuleError } from '../../settings/hba/secrets.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseInteger } from '../../text/setting-values.js';
 import { grantsHint } from '../connection/sql-failure.js';
@@ -76,7 +77,10 @@ export async function readConfiguration(client: pg.Client): Promise<Configuratio
     next: Object.fromEntries(
       limits.map((row) => [row.name, parseInteger(nextOf(row)) ?? Number(row.setting)]),
     ),
-    errors: [...files.flatMap((row) => errorOf(row, pending)), ...hba.map(({ error }) => maskRuleError(error))],
+    errors: [
+      ...files.flatMap((row) => errorOf(row, pending)),
+      ...hba.map(({ error }) => maskRuleError(error)),
+    ],
   };
 }
 

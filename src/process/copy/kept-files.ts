@@ -19,6 +19,7 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
+import { authenticationFilesHere } from '../authentication-files.js';
 import { readDataDirectory } from '../data-directory.js';
 import { replaceFile } from '../files/durable.js';
 import { endAllProcesses } from '../processes.js';
@@ -43,7 +44,9 @@ const kinds =
   /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(guard|nodes|stderr|unfinished)$/;
 /** Settings that point to configuration files, which may have any name. */
 const fileSettings = `hba_file ident_file krb_server_keyfile ssl_ca_file ssl_cert_file ssl_crl_file
-  ssl_dh_params_file ssl_key_file`.split(/\s+/);
+  ssl_dh_params_file ssl_key_file pg_keeper.http_cert_file pg_keeper.http_key_file pg_keeper.http_token_file`.split(
+  /\s+/,
+);
 /** PostgreSQL's own folders hold no configuration. */
 const dataFolders = /^(base|global|pg_.*|log)$/;
 const deepest = 2;
@@ -100,7 +103,13 @@ function filesInUse(dataDirectory: string): readonly string[] {
     ssl_cert_file: 'server.crt',
     ssl_key_file: 'server.key',
   };
-  const named = fileSettings.map((name) => setting(name) ?? defaults[name] ?? '');
+  const rules = Object.entries({ hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }).flatMap(
+    ([name, usual]) => {
+      const path = resolve(directory.configFile, '..', setting(name) ?? usual);
+      return [...authenticationFilesHere({ path, isFolder: false }).keys()];
+    },
+  );
+  const named = [...fileSettings.map((name) => setting(name) ?? defaults[name] ?? ''), ...rules];
   const tops = [resolve(dataDirectory), realpathSync(dataDirectory)];
   const isBehindLink = (name: string): boolean =>
     dirname(name) !== '.' && (isLink(join(dataDirectory, dirname(name))) || isBehindLink(dirname(name)));

@@ -1,6 +1,5 @@
 /** One node's pg_hba.conf: reads it together with the server's view of it, and replaces it. */
 
-import { maskRuleError } from './secrets.js';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import type pg from 'pg';
 import { type HbaFileRules, type HbaPlace, readFileRules } from '../../postgres/registry/hba.js';
@@ -9,6 +8,7 @@ import { rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { accessProblems } from '../cluster/trial.js';
 import { placeText, type Rule, ruleOfRow, sharedRulesOf } from './rules.js';
+import { maskRuleError } from './secrets.js';
 import {
   linesAboveShared,
   type SharedBlock,

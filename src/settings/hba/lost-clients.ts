@@ -1,7 +1,8 @@
 /** Compares two lists of rules by sample logins, to find the clients that only one of them admits. Pure. */
+
+import type { Token } from '../../text/authentication-lines.js';
 import { contains, endsOf } from './addresses.js';
 import { admits, asksNoMore, decidingRule, type Login, type Surroundings, transportsOf } from './matching.js';
-import type { Token } from '../../text/authentication-lines.js';
 import type { Rule } from './rules.js';
 
 /** No role and no database has this name, so it stands for all that no rule names. */

@@ -1,6 +1,7 @@
 /** Finds the rule of pg_hba.conf that decides a login. Pure. */
-import { type Address, contains, isLoopback, type Network } from './addresses.js';
+
 import type { Token } from '../../text/authentication-lines.js';
+import { type Address, contains, isLoopback, type Network } from './addresses.js';
 import type { Rule } from './rules.js';
 
 export type Transport = 'socket' | 'plain' | 'tls' | 'gss';

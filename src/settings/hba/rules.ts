@@ -2,8 +2,9 @@
  * The rules of pg_hba.conf in one form, from a text or from pg_hba_file_rules. Pure. Only PostgreSQL judges
  * whether a text is valid. This file reads a valid text, to find out whom it admits.
  */
-import { fieldsOf, type Token } from '../../text/authentication-lines.js';
+
 import type { HbaPlace, HbaRule } from '../../postgres/registry/hba.js';
+import { fieldsOf, type Token } from '../../text/authentication-lines.js';
 import { type Network, networkOf } from './addresses.js';
 
 export interface Rule {

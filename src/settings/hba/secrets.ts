@@ -25,7 +25,10 @@ export function maskRules(text: string): string {
 export function maskRuleError(error: string): string {
   return error
     .replace(secretOption, `$1=${mask}`)
-    .replace(/(name=value format:|RADIUS secret list|authentication option name:(?= "[^"]*[^a-z_"])) .*/s, `$1 ${mask}`);
+    .replace(
+      /(name=value format:|RADIUS secret list|authentication option name:(?= "[^"]*[^a-z_"])) .*/s,
+      `$1 ${mask}`,
+    );
 }
 
 export interface Unmasked {

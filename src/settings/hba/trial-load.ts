@@ -3,12 +3,13 @@
  * file, which any reload would put in force. So a postmaster starts on a scratch directory. A last, invalid
  * line ends it before it accepts a connection or reads any data.
  */
-import { maskRuleError } from './secrets.js';
+
 import { join } from 'node:path';
 import type { HbaServer } from '../../postgres/registry/hba.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import { plainMessages, withScratch } from '../cluster/scratch-directory.js';
+import { maskRuleError } from './secrets.js';
 import { blockTextOf } from './shared-block.js';
 
 const deadlineMs = 20_000;
@@ -45,7 +46,9 @@ export async function tryLoad(
       },
     });
     if (!output.includes(`"${lastLine}"`))
-      return [`the worker could not check the rules: ${maskRuleError(describeFailure('postgres', result, deadlineMs))}`];
+      return [
+        `the worker could not check the rules: ${maskRuleError(describeFailure('postgres', result, deadlineMs))}`,
+      ];
     // The scratch server has no certificate, so its ssl is always off.
     return errorsIn(output, join(folder, 'pg_hba.conf')).filter(
       (error) => !error.includes(`"${lastLine}"`) && !(server.hasTls && error.includes('SSL is disabled')),
@@ -60,7 +63,10 @@ function errorsIn(output: string, file: string): readonly string[] {
     const [, line] = /line (\d+) of configuration file/.exec(entry) ?? [];
     const [, hint] = /^HINT: {2}(.*)/m.exec(entry) ?? [];
     if (line === undefined && !message.startsWith('authentication file')) return [];
-    const text = `${maskRuleError(message)}${hint === undefined ? '' : ` (${hint})`}`.replaceAll(file, 'pg_hba.conf');
+    const text = `${maskRuleError(message)}${hint === undefined ? '' : ` (${hint})`}`.replaceAll(
+      file,
+      'pg_hba.conf',
+    );
     return [line === undefined ? text : `line ${line}: ${text}`];
   });
 }

@@ -4,7 +4,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { lineOf, withoutShared, withRulesOf } from '../../../src/cli/commands/setup/hba-rules.js';
+import {
+  isShownInFull,
+  lineOf,
+  textOfRules,
+  withoutShared,
+} from '../../../src/cli/commands/setup/hba-rules.js';
 import { sharedSettings } from '../../../src/cli/commands/setup/join-settings.js';
 import { withBlock, withoutBlock } from '../../../src/cli/commands/setup/marked-block.js';
 import { storePassword } from '../../../src/cli/commands/setup/password.js';
@@ -30,25 +35,16 @@ const rule = (user: string, method: string, more = {}) => ({
 });
 
 test('a rule is written as PostgreSQL reads it', () => {
-  const ldap = {
-    address: 'fd00::',
-    netmask: 'ffff:ffc0::',
-    options: ['ldaptls=true', 'ldapscope=2', 'ldapprefix=cn=a b,'],
-  };
-  assert.equal(
-    lineOf(rule('a#b', 'ldap', ldap)),
-    'host all "a#b" fd00::/26 ldap ldaptls=1 ldapprefix="cn=a b,"',
-  );
+  const mapped = { address: 'fd00::', netmask: 'ffff:ffc0::', options: ['map=a b'] };
+  assert.equal(lineOf(rule('a#b', 'ident', mapped)), 'host all "a#b" fd00::/26 ident map="a b"');
   assert.equal(lineOf(rule('u', 'md5', { netmask: '255.0.255.0' })), 'host all u 10.0.0.0 255.0.255.0 md5');
 });
 
-test("the master's rules keep their order, and are taken over once", () => {
-  const own = [rule('pgkeeper', 'scram-sha-256'), rule('guest', 'reject'), rule('all', 'md5')];
-  const master = { own, shared: null };
-  const text = withRulesOf(master, 'pgkeeper', 'host  all  guest  10.0.0.0/20  reject\n');
-  const methods = text.split('\n').flatMap((line) => /^host .* (\S+)$/.exec(line)?.[1] ?? []);
-  assert.deepEqual(methods, ['scram-sha-256', 'reject', 'md5', 'reject']);
-  assert.equal(withRulesOf(master, 'pgkeeper', text), text);
+test('a rule is not rebuilt from a view that may hide a part of it', () => {
+  assert.ok(isShownInFull(rule('+staff', 'md5'), []));
+  assert.ok(!isShownInFull(rule('+staff', 'md5'), ['+staff']));
+  assert.ok(!isShownInFull(rule('u', 'md5', { options: ['clientcert=verify-full'] }), []));
+  for (const method of ['cert', 'gss', 'pam', 'ldap']) assert.ok(!isShownInFull(rule('u', method), []));
 });
 
 test("the master's shared rules stay shared on a node that joins", () => {
@@ -58,10 +54,9 @@ test("the master's shared rules stay shared on a node that joins", () => {
     shared.text,
   );
   assert.deepEqual(own, [rule('pgkeeper', 'md5'), rule('all', 'reject')]);
-  const text = withRulesOf({ own, shared }, 'pgkeeper', 'local all all peer\n');
+  const text = textOfRules({ own, shared }, 'pgkeeper');
   assert.equal(sharedBlockIn(text)?.text, shared.text);
-  assert.deepEqual(text.match(/(?<=^\w+ all )\w+/gm), ['pgkeeper', 'guest', 'all', 'all']);
-  assert.equal(withRulesOf({ own, shared }, 'pgkeeper', text), text);
+  assert.deepEqual(text.match(/(?<=^\w+ all )\w+/gm), ['pgkeeper', 'guest', 'all']);
 });
 
 test('a path stays one word in the unit, and systemd expands nothing in it', () => {

@@ -1,17 +1,17 @@
 /** `pgkeeper hba`: shows the client rules that all nodes share, or replaces them. */
 
-import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
-import { refusal } from '../../terminal/refusals.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/registry/hba.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
+import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
 import { onMaster } from '../../cluster/on-master.js';
 import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
 import { type Session, withSession } from '../../connection/session.js';
 import { beginChange, type NodeAnswers, withAnswers } from '../../requests/node-answers.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
+import { refusal } from '../../terminal/refusals.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { checkOnNodes } from './check-on-nodes.js';
 import { dryOutcomeOn, type HbaOutcome, outcomeLines, outcomeOn } from './outcome.js';
@@ -113,7 +113,10 @@ async function withStoredPasswords({ client }: Session, given: Buffer): Promise<
   if (unknown.length === 0) return bytesOfText(text);
   throw refusal(
     exitCodes.usage,
-    unknown.map((line) => `line ${line} has ${mask} for a password, and is not one of the stored lines; write the password there`),
+    unknown.map(
+      (line) =>
+        `line ${line} has ${mask} for a password, and is not one of the stored lines; write the password there`,
+    ),
   );
 }
 

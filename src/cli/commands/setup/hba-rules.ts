@@ -1,10 +1,10 @@
-/** The lines of pg_hba.conf that `init` writes and that `join` takes over from the master. */
+/** The lines of pg_hba.conf that `init` writes and that `join` writes if it may not read the master's file. */
 import type pg from 'pg';
 import { canReadHba, type HbaRule, readFileRules, readStoredRules } from '../../../postgres/registry/hba.js';
 import { textOfBytes } from '../../../process/raw-text.js';
 import { type Rule, ruleOfRow, ruleText, sharedRulesOf } from '../../../settings/hba/rules.js';
-import { type SharedRules, withoutSharedBlock, withSharedBlock } from '../../../settings/hba/shared-block.js';
-import { withBlock, withoutBlock } from './marked-block.js';
+import { type SharedRules, withSharedBlock } from '../../../settings/hba/shared-block.js';
+import { withBlock } from './marked-block.js';
 import { workerRole } from './password.js';
 
 export function workerRules(networks: readonly string[], hasTls: boolean): readonly string[] {
@@ -70,6 +70,19 @@ function prefixOf(netmask: string): number | null {
   return /^(1*)0*$/.exec(bits)?.[1]?.length ?? null;
 }
 
+/**
+ * Whether pg_hba_file_rules shows all of this rule. It hides quotes, and some options of the methods that have
+ * any. `keywordNames` are the roles and databases whose names mean something else without quotes.
+ */
+export function isShownInFull(rule: HbaRule, keywordNames: readonly string[]): boolean {
+  return (
+    /^(trust|reject|scram-sha-256|md5|password|peer|ident)$/.test(rule.auth_method) &&
+    (rule.options ?? []).every((option) => option.startsWith('map=')) &&
+    ![...rule.database, ...rule.user_name].some((name) => keywordNames.includes(name))
+  );
+}
+
+/** For a rule that is shown in full. */
 export function lineOf({
   type,
   database,
@@ -81,45 +94,23 @@ export function lineOf({
 }: HbaRule): string {
   const prefix = netmask === null ? null : prefixOf(netmask);
   const place = prefix === null ? [address, netmask] : [`${address}/${prefix}`];
-  const lists = [database, user_name].map((names) => names.map(quoted).join(','));
-  // The view shows a scope that is no option, and true where the file must have 1.
-  const written = (options ?? [])
-    .filter((option) => !option.startsWith('ldapscope='))
-    .map((option) => option.replace(/^(ldaptls|include_realm)=true$/, '$1=1'));
-  const own = written.map((option) => option.replace(/=(.*)$/s, (_, value: string) => `=${quoted(value)}`));
-  return [type, ...lists, ...place, auth_method, ...own].filter((word) => word !== null).join(' ');
+  // A plus sign inside the quotes would be part of a name.
+  const users = user_name.map((name) => (name.startsWith('+') ? `+${quoted(name.slice(1))}` : quoted(name)));
+  const maps = (options ?? []).map((option) => `map=${quoted(option.slice('map='.length))}`);
+  return [type, database.map(quoted).join(','), users.join(','), ...place, auth_method, ...maps]
+    .filter((word) => word !== null)
+    .join(' ');
 }
 
-function rulesIn(text: string): readonly string[] {
-  return text.split('\n').map((line) =>
-    line
-      .replace(/\s#.*$/, '')
-      .trim()
-      .split(/\s+/)
-      .join(' '),
-  );
-}
-
-/**
- * The rules of the workers' role go into the marked block. If any of the master's other rules is missing,
- * all of them are put on top in the master's order, because the first match decides.
- */
-function withOwnRules(master: readonly HbaRule[], role: string, text: string): string {
-  const isWorkers = ({ user_name }: HbaRule): boolean => user_name.length === 1 && user_name[0] === role;
+/** A file with the master's rules. Those of the workers' role and the shared ones are in their blocks. */
+export function textOfRules({ own, shared }: MasterRules, role: string): string {
   // Only the leading rules can be moved into the block without a change of order.
-  const leading = master.findIndex((rule) => !isWorkers(rule));
-  const count = leading < 0 ? master.length : leading;
-  const [own, others] = [master.slice(0, count).map(lineOf), master.slice(count).map(lineOf)];
-  const rest = withoutBlock(text, () => false);
-  const present = new Set(rulesIn(rest));
-  const taken = others.every((line) => present.has(line))
-    ? ''
-    : `# The rules of the master, taken over when this node joined.\n${others.join('\n')}\n\n`;
-  return withBlock(taken + rest, own, 'top');
-}
-
-/** Gives a file the rules of the master, with the shared ones in their block. */
-export function withRulesOf({ own, shared }: MasterRules, role: string, text: string): string {
-  if (shared === null) return withOwnRules(own, role, text);
-  return withSharedBlock(withOwnRules(own, role, withoutSharedBlock(text)), shared);
+  const leading = own.findIndex(({ user_name }) => user_name.length !== 1 || user_name[0] !== role);
+  const count = leading < 0 ? own.length : leading;
+  const others = [
+    '# The rules of the master, taken over when this node joined.',
+    ...own.slice(count).map(lineOf),
+  ];
+  const text = withBlock(others.join('\n'), own.slice(0, count).map(lineOf), 'top');
+  return shared === null ? text : withSharedBlock(text, shared);
 }

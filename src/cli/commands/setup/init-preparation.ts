@@ -1,6 +1,5 @@
 /** `pgkeeper init`: checks everything and decides everything, before the first change. */
 
-import { maskRuleError } from '../../../settings/hba/secrets.js';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { formatConninfo, keywordOf } from '../../../core/formats/conninfo.js';
@@ -11,6 +10,7 @@ import { knownNodes } from '../../../process/known-nodes.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { isOn } from '../../../settings/cluster/needs.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
+import { maskRuleError } from '../../../settings/hba/secrets.js';
 import { messageOf } from '../../../text/error-text.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import {
@@ -221,7 +221,8 @@ function notMaster(): Error {
 
 function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: SettingValues): void {
   if (facts.isStandby) throw notMaster();
-  if (facts.fileMistake !== null) throw refused(maskRuleError(facts.fileMistake), ['Correct that line first.']);
+  if (facts.fileMistake !== null)
+    throw refused(maskRuleError(facts.fileMistake), ['Correct that line first.']);
   if (facts.schema.kind === 'foreign')
     throw refused(facts.schema.detail, [
       'If pg_keeper 1.0 or 2.0 made it, see docs/from-pg-keeper.md. Otherwise give another database with -d.',

@@ -134,11 +134,11 @@ async function createRegistry(session: Session, { login, password }: PreparedIni
   const { version = 0, extension = false, role = false } = rows[0] ?? {};
   const outcome = extension ? null : await migrateUp(await migrationAs(login.owner, session));
   if (outcome?.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
-  // PostgreSQL 14 cannot grant ALTER SYSTEM.
+  // PostgreSQL 14 cannot grant ALTER SYSTEM. With pg_read_server_files, `join` can read a pg_hba.conf under /etc.
   const rights =
     version < 150_000
       ? `alter role ${workerRole} superuser`
-      : grantsFor(workerRole, { withoutPassword: true });
+      : `grant pg_read_server_files to ${workerRole}; ${grantsFor(workerRole, { withoutPassword: true })}`;
   const verifier = pg.escapeLiteral(scramVerifier(password));
   await client.query(
     `${role ? 'alter' : 'create'} role ${workerRole} login replication password ${verifier}; ${rights}`,

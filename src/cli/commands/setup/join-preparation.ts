@@ -7,7 +7,8 @@ import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { isLoopback } from '../../../core/formats/conninfo-rules.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { targetOf } from '../../../postgres/client/connect.js';
-import { lastValue } from '../../../process/configuration-file.js';
+import type { PathContents } from '../../../process/authentication-files.js';
+import { type FileEntry, lastValue } from '../../../process/configuration-file.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../../process/data-directory.js';
 import { preloadSetting } from '../../../process/gate-library.js';
@@ -15,7 +16,6 @@ import { workerRuns } from '../../../process/single-worker.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { setFileName } from '../../../settings/cluster/set-file.js';
 import { oneLine } from '../../../text/one-line.js';
-import { parseBoolean } from '../../../text/setting-values.js';
 import { connect } from '../../connection/session.js';
 import { type CloneSource, cloneSource } from '../../standby/source.js';
 import {
@@ -38,14 +38,24 @@ import {
   StandIn,
 } from './address.js';
 import { type GatePlan, gateAtRestartNote, planGate } from './gate-setting.js';
+import { pathWithin } from './join-files.js';
+import { readMasterAccess } from './join-master-rules.js';
+import { planProtection } from './join-protection.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './join-replica.js';
-import { differingFrom, lastValues, neededByWorkers, raisedLimits, sharedSettings } from './join-settings.js';
+import { type FilePlan, placeRules, type RuleFiles, withOwnLines } from './join-rules.js';
+import {
+  lastValues,
+  neededByWorkers,
+  protectingSettings,
+  raisedLimits,
+  sharedSettings,
+} from './join-settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
 import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
 import { nodeRequestOf, type SettingValues } from './options.js';
-import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from './owner.js';
 import { storedPassword } from './password.js';
-import { refuseBadSettings, socketFolder, weeklyLog, workerConninfo } from './server-settings.js';
+import { refuseBadSettings, socketFolder, workerConninfo } from './server-settings.js';
 import { planServices } from './services.js';
 import { isUnused } from './unused-server.js';
 
@@ -60,7 +70,14 @@ export interface PreparedJoin {
   readonly isRegistered: boolean;
   /** Null for a node. */
   readonly replica: ReplicaPlan | null;
+  /** This node's own settings. */
   readonly settings: SettingValues;
+  /** The master's settings. They are written unless the node's files have them already. */
+  readonly taken: SettingValues;
+  readonly configFile: string;
+  readonly ruleFiles: RuleFiles;
+  /** The master's files, by their paths on this host. */
+  readonly files: PathContents;
   /** The password file that this host needs. Null if the conninfos have the password, or if there is none. */
   readonly passfile: string | null;
   /** How the other nodes reach this one. */
@@ -162,6 +179,9 @@ async function decide(
   const own = {
     ...(isListening && !copies ? {} : { listen_addresses: listenAddressesOf(addresses, target, copies) }),
     ...(copies ? { port: String(port) } : {}),
+    ...(copies && target.configFile === null
+      ? { unix_socket_directories: socketFolder(owner, dataDirectory, options.name, port) }
+      : {}),
     ...request.settings,
     'pg_keeper.node_name': options.name,
     'pg_keeper.conninfo': workerConninfo(
@@ -170,30 +190,49 @@ async function decide(
       keywordOf(conninfo, 'passfile'),
     ),
   };
-  const taken = takenSettings({ source, origin, target, copies, owner, port, name: options.name });
-  const settings = await found.gather(() =>
-    withTls({ ...taken, ...own }, { source, origin, target, copies, owner }),
-  );
-  const ready = found.complete({ binDirectory, settings }, 'this join');
-  const gate = gateOf({ source, origin, target, copies, owner }, ready.binDirectory, ready.settings);
-  const needsRestart = !copies && runs && !isListening;
-  const isGatePending = gate.loads && preloadSetting in gate.settings && !copies && runs && !needsRestart;
-  await refuseBadSettings(ready.settings, owner, ready.binDirectory);
+  const situation = { source, origin, target, copies, owner };
   const configFile = copies
     ? (target.configFile ?? join(dataDirectory, 'postgresql.conf'))
     : directoryAt(options.dataDirectory).configFile;
+  // A registered node's rules are its operator's.
+  const isNew = copies || registered === undefined;
+  const ruleFiles = ruleFilesOf(situation, configFile);
+  const shared = takenSettings(situation, isNew);
+  const node = { source, owner, dataDirectory, copies, own: keptEntries(situation), given: request.settings };
+  const ready = found.complete(
+    {
+      binDirectory,
+      protection: await found.gather(() => planProtection(node, shared)),
+      rules: await found.gather(() =>
+        isNew ? planRules(situation, ruleFiles) : { contents: new Map(), notes: [] },
+      ),
+    },
+    'this join',
+  );
+  const taken = { ...shared, ...ready.protection.settings };
+  const gate = gateOf(situation, ready.binDirectory, { ...taken, ...own });
+  const needsRestart = !copies && runs && !isListening;
+  const isGatePending = gate.loads && preloadSetting in gate.settings && !copies && runs && !needsRestart;
+  await refuseBadSettings(
+    { ...(bringsConfiguration(situation) ? {} : taken), ...own },
+    owner,
+    ready.binDirectory,
+  );
   const files = { dataDirectory, configFile, binDirectory: ready.binDirectory };
   const services = options.service ? await planServices(files, owner, options.name) : null;
   return {
-    ...{ source, origin, target, owner, copies, passfile, conninfo, replica },
+    ...{ source, origin, target, owner, copies, passfile, conninfo, replica, taken, configFile, ruleFiles },
+    files: new Map([...ready.protection.contents, ...ready.rules.contents]),
     notes: [
       ...notes,
       ...(replica?.notes ?? []),
+      ...ready.rules.notes,
+      ...ready.protection.notes,
       ...gate.notes,
       ...(isGatePending ? [gateAtRestartNote] : []),
     ],
     server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },
-    settings: { ...ready.settings, ...gate.settings },
+    settings: { ...own, ...gate.settings },
     isRegistered: registered !== undefined,
     needsRestart,
     replacesUnused,
@@ -366,59 +405,53 @@ function passfileOf({ master, password }: JoinSource, owner: ServerOwner): strin
 
 type Situation = Pick<PreparedJoin, 'source' | 'origin' | 'target' | 'copies' | 'owner'>;
 
-/** The copy brings the master's postgresql.conf, and this host has no other one. */
+/** The configuration of this host that stays in force. */
+const keptEntries = ({ copies, target }: Situation): readonly FileEntry[] =>
+  copies && target.configFile === null ? [] : target.entries;
+
+/** The copy brings the master's postgresql.conf, unless that is a link, and this host has no other one. */
 const bringsConfiguration = ({ copies, origin, target }: Situation): boolean =>
   copies && target.configFile === null && origin.configInside !== false;
 
 function gateOf(situation: Situation, binDirectory: string, settings: SettingValues): GatePlan {
-  const { source, target, copies } = situation;
+  const { source, target } = situation;
   const master = source.settings.map(({ name, value, file }) => ({ name, value, path: file }));
-  const own = copies && target.configFile === null ? [] : target.entries;
+  const own = keptEntries(situation);
   // Every node gets the values of `pgkeeper set`.
   const ofCluster = master.filter(({ path }) => basename(path) === setFileName);
   const lines = bringsConfiguration(situation) ? master : [...own, ...ofCluster];
   return planGate({ dataDirectory: target.dataDirectory, binDirectory }, lines, settings);
 }
 
-function takenSettings(
-  situation: Situation & { readonly port: number; readonly name: string },
-): SettingValues {
-  const { source, origin, target, copies, owner, port, name } = situation;
+function takenSettings(situation: Situation, isNew: boolean): SettingValues {
+  const { source, origin, copies } = situation;
   const shared = sharedSettings(source.settings);
-  if (!copies) return differingFrom(target.entries, neededByWorkers(shared));
-  const socket = { unix_socket_directories: socketFolder(owner, target.dataDirectory, name, port) };
-  const master = lastValues(source.settings);
-  if (bringsConfiguration(situation))
-    return { ...raisedLimits(origin.limits, (limit) => master[limit]), ...socket };
-  const own = target.configFile === null ? [] : target.entries;
-  const limits = raisedLimits(origin.limits, (limit) => master[limit] ?? lastValue(own, limit));
-  const taken = { ...differingFrom(own, shared), ...limits };
-  return target.configFile === null ? { ...weeklyLog, ...taken, ...socket } : taken;
+  if (!copies) return { ...neededByWorkers(shared), ...(isNew ? protectingSettings(shared) : {}) };
+  const [master, own] = [lastValues(source.settings), keptEntries(situation)];
+  return { ...shared, ...raisedLimits(origin.limits, (limit) => master[limit] ?? lastValue(own, limit)) };
 }
 
-/** Keeps TLS on if this node will have a certificate. Refuses a node without one if the cluster requires TLS. */
-function withTls(settings: SettingValues, situation: Situation): SettingValues {
-  const { source, target, copies, owner } = situation;
-  const [master, own] = [
-    lastValues(source.settings),
-    copies && target.configFile === null ? [] : target.entries,
-  ];
-  const isRequired = /^(require|verify)/.test(keywordOf(source.master.conninfo, 'sslmode') ?? '');
-  if (!isRequired && parseBoolean(settings['ssl'] ?? (copies ? master['ssl'] : undefined) ?? 'off') !== true)
-    return settings;
-  const fileOf = (name: string, usual: string): string =>
-    settings[name] ?? lastValue(own, name) ?? master[name] ?? usual;
-  const files = {
-    ssl_cert_file: fileOf('ssl_cert_file', 'server.crt'),
-    ssl_key_file: fileOf('ssl_key_file', 'server.key'),
+/** In a copy, a file that lies in the master's data directory keeps its place. */
+function ruleFilesOf(situation: Situation, configFile: string): RuleFiles {
+  const { source, target, copies } = situation;
+  const pathOf = (name: keyof RuleFiles, usual: string): string => {
+    const copied =
+      copies && target.configFile === null
+        ? pathWithin(source.paths.data_directory, source.paths[name])
+        : null;
+    return resolve(configFile, '..', copied ?? lastValue(keptEntries(situation), name) ?? usual);
   };
-  // A file inside the master's data directory comes with the copy.
-  const isMissing = (path: string): boolean =>
-    !(copies && !path.startsWith('/')) && !existsSync(resolve(target.dataDirectory, path));
-  const missing = Object.values(files).filter(isMissing);
-  if (missing.length === 0) return { ...settings, ...differingFrom(own, { ssl: 'on', ...files }) };
-  if (!isRequired) return { ...settings, ssl: 'off' };
-  throw refused(`the nodes connect with TLS, and this host lacks ${missing.join(' and ')}`, [
-    `Put a certificate and its key there, for the user ${owner.name}, or name others with --set ssl_cert_file=FILE --set ssl_key_file=FILE.`,
-  ]);
+  return { hba_file: pathOf('hba_file', 'pg_hba.conf'), ident_file: pathOf('ident_file', 'pg_ident.conf') };
+}
+
+async function planRules({ source, target, copies, owner }: Situation, here: RuleFiles): Promise<FilePlan> {
+  const master = await readMasterAccess(source);
+  const isUsable = (path: string): boolean =>
+    !(copies && pathWithin(target.dataDirectory, path) !== null) && succeedsAs(owner, 'test', ['-r', path]);
+  const placed = placeRules(master.contents, source.paths, here, isUsable);
+  const { contents, notes } =
+    copies && target.configFile === null
+      ? placed
+      : withOwnLines(placed, here.hba_file, copies ? null : source.role);
+  return { contents, notes: [...master.notes, ...notes] };
 }

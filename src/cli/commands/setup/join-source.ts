@@ -1,4 +1,5 @@
 /** `pgkeeper join`: logs in to the cluster, finds its master, and reads what the new node takes over. */
+
 import { isatty } from 'node:tty';
 import { isUri, keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
@@ -8,9 +9,9 @@ import {
   typedConninfo,
 } from '../../../postgres/client/connection-parameters.js';
 import { fileSettingNameSql } from '../../../postgres/client/file-settings.js';
+import { textOfBytes } from '../../../process/raw-text.js';
 import { ConnectionFailure, connect, type Session, withSession } from '../../connection/session.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { type MasterRules, readRules } from './hba-rules.js';
 import type { SetupOptions } from './options.js';
 import { askPassword, givenPassword, workerRole } from './password.js';
 
@@ -51,7 +52,7 @@ export interface JoinSource {
   readonly password: string | undefined;
   /** The lines of the master's configuration files, in the order of reading. */
   readonly settings: readonly FileSetting[];
-  readonly rules: MasterRules;
+  readonly paths: Readonly<Record<'data_directory' | 'hba_file' | 'ident_file', string>>;
   readonly standbyNames: string;
   readonly slots: readonly string[];
 }
@@ -145,19 +146,25 @@ export async function openSource(options: JoinOptions, stored: string | undefine
   }
 }
 
+/** A value as the file has it, in hex. The file need not be in the database's encoding. */
+const valueBytesSql = "encode(replace(setting, chr(92), repeat(chr(92), 2))::bytea, 'hex')";
+
 async function masterConfiguration(
   { client }: Session,
   master: RegisteredNode,
-): Promise<Pick<JoinSource, 'settings' | 'rules' | 'standbyNames' | 'slots'>> {
+): Promise<Pick<JoinSource, 'settings' | 'paths' | 'standbyNames' | 'slots'>> {
   const { rows } = await client.query<{
     standby: boolean;
     names: string;
     slots: string[];
     settings: FileSetting[] | null;
+    paths: JoinSource['paths'];
   }>(
     `select pg_is_in_recovery() as standby, current_setting('synchronous_standby_names') as names,
       array(select slot_name::text from pg_replication_slots) as slots,
-      (select json_agg(json_build_object('name', ${fileSettingNameSql}, 'value', setting, 'file', sourcefile) order by seqno)
+      (select json_object_agg(name, setting) from pg_settings
+        where name in ('data_directory', 'hba_file', 'ident_file')) as paths,
+      (select json_agg(json_build_object('name', ${fileSettingNameSql}, 'value', ${valueBytesSql}, 'file', sourcefile) order by seqno)
         from pg_file_settings where name is not null) as settings`,
   );
   if (rows[0]?.standby !== false)
@@ -165,8 +172,11 @@ async function masterConfiguration(
       'pgkeeper explain shows why. Join when there is a master again.',
     ]);
   return {
-    settings: rows[0].settings ?? [],
-    rules: await readRules(client),
+    settings: (rows[0].settings ?? []).map((one) => ({
+      ...one,
+      value: textOfBytes(Buffer.from(one.value, 'hex')),
+    })),
+    paths: rows[0].paths,
     standbyNames: rows[0].names,
     slots: rows[0].slots,
   };

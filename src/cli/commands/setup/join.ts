@@ -1,16 +1,9 @@
 /** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
 
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { holdNames } from '../../../core/model/types.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
-import { changeConfiguration } from '../../../process/configuration-change.js';
-import { lastValue } from '../../../process/configuration-file.js';
-import { replaceFile } from '../../../process/files/durable.js';
-import { dropMissingGate, settingsInFiles } from '../../../process/gate-library.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
 import { localCause } from '../../cluster/why-not-streaming.js';
 import type { Session } from '../../connection/session.js';
@@ -25,19 +18,12 @@ import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
-import { withRulesOf } from './hba-rules.js';
+import { configure } from './join-configuration.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
 import { replicaSteps } from './join-replica.js';
-import { clusterSettings } from './join-settings.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './join-source.js';
-import {
-  directoryAt,
-  hbaFileOf,
-  isRunning,
-  refuseRestartWithoutConsent,
-  stopServer,
-} from './local-server.js';
-import { backupEnding, editFile } from './marked-block.js';
+import { isRunning, refuseRestartWithoutConsent, stopServer } from './local-server.js';
+import { backupEnding } from './marked-block.js';
 import { makeDataDirectory } from './new-server.js';
 import {
   configurationStep,
@@ -48,7 +34,6 @@ import {
 } from './node-steps.js';
 import { storePassword } from './password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from './plan.js';
-import { settingsInBlock, writeSetFile, writeSettings } from './server-settings.js';
 
 interface Outcome {
   voting: boolean;
@@ -104,7 +89,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
       text: `keep the password of ${source.role} in ${passfile}`,
       run: () => storePassword(owner, passfile, source.role, password),
     });
-  const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings and the rules of its pg_hba.conf`;
+  const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings, pg_hba.conf and pg_ident.conf`;
   const method = cloneCommandOf(options, ready.target, origin) === '' ? '' : ' with clone_command';
   if (copies)
     steps.push({
@@ -114,10 +99,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
   else
     steps.push({
       text: `stream from ${source.master.name} as ${options.name}, and take over ${configuration} (copies: *${backupEnding})`,
-      run: () => {
-        const directory = directoryAt(options.dataDirectory);
-        configure(ready, options, dataDirectory, directory.configFile, hbaFileOf(directory));
-      },
+      run: () => configure(ready, options.name, dataDirectory),
     });
   return [
     ...steps,
@@ -133,18 +115,10 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
 
 async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): Promise<void> {
   const { origin, target, server, owner } = ready;
-  const { dataDirectory, configFile } = target;
+  const { dataDirectory } = target;
   makeDataDirectory(owner, dataDirectory);
   await claimDataDirectory(dataDirectory);
   outcome.keptWal = await KeptWal.on(origin.conninfo, dataDirectory);
-  const configureCopy = (folder: string): void => {
-    const file = configFile ?? join(folder, 'postgresql.conf');
-    // A master with Debian's layout has no configuration in its data directory.
-    const identFile = join(folder, 'pg_ident.conf');
-    if (configFile === null && !existsSync(identFile)) replaceFile(identFile, '');
-    const contents = { entries: configFile === null ? [] : target.entries, problems: [] };
-    configure(ready, options, folder, file, hbaFileOf({ path: folder, configFile: file, contents }));
-  };
   const plan = { checkpoint: 'fast', slot: null, rateLimit: null, tablespaces: [], settings: {} } as const;
   const { name } = options;
   // The old configuration of a replaced node is not kept: the plan was made for the master's.
@@ -154,39 +128,11 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
     name,
     binDirectory: server.binDirectory,
     command: cloneCommandOf(options, target, origin),
-    configure: configureCopy,
+    configure: (folder: string) => configure(ready, name, folder),
   };
   const { old } = await copyStandby(origin, place, request, new CopyDisplay());
   if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
   releaseDataDirectory(dataDirectory);
-}
-
-function configure(
-  ready: PreparedJoin,
-  { name }: JoinOptions,
-  folder: string,
-  configFile: string,
-  hbaFile: string,
-): void {
-  const { source, settings, copies, isRegistered } = ready;
-  // A registered node's primary_conninfo and rules are its worker's and its operator's.
-  const isNew = copies || !isRegistered;
-  if (isNew) editFile(hbaFile, (text) => withRulesOf(source.rules, source.role, text));
-  writeSettings(configFile, folder, { ...settingsInBlock(configFile), ...settings });
-  writeSetFile(configFile, clusterSettings(source.settings));
-  dropMissingGate(folder, ready.server.binDirectory, settingsInFiles(folder, configFile));
-  if (!isNew) return;
-  // A standby that cascaded has a slot only on its former upstream server.
-  const slot = lastValue(ready.target.entries, 'primary_slot_name') ?? '';
-  const hasForeignSlot = slot !== '' && (ready.replica !== null || !source.slots.includes(slot));
-  const upstream = withKeywords(replicationConninfo(source.master), {
-    dbname: targetOf(source.master.conninfo).database,
-    application_name: name,
-  });
-  changeConfiguration(join(folder, 'postgresql.auto.conf'), {
-    primary_conninfo: upstream,
-    ...(hasForeignSlot ? { primary_slot_name: '' } : {}),
-  });
 }
 
 function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {

@@ -1,10 +1,13 @@
 /** The block that `init` and `join` write at the end of postgresql.conf. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+
+import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { formatConninfo } from '../../../core/formats/conninfo.js';
 import { settingLine } from '../../../process/configuration-change.js';
 import { parseLine } from '../../../process/configuration-file.js';
+import { replaceFile } from '../../../process/files/durable.js';
+import { bytesOfText } from '../../../process/raw-text.js';
 import { runProgram } from '../../../process/run-command.js';
 import { textOf } from '../../../process/text-of.js';
 import { judge } from '../../../settings/check.js';
@@ -61,9 +64,24 @@ export function socketFolder(owner: ServerOwner, dataDirectory: string, name: st
   );
 }
 
+/** Has the lines of the block that may hold a secret. Every user of the host may read Debian's postgresql.conf. */
+const privateFileName = 'pgkeeper.private.conf';
+
+const privateFileOf = (configFile: string): string => join(dirname(configFile), privateFileName);
+
+/** Shell commands, passwords in a conninfo, and the settings of other extensions. */
+function mayHoldSecret([name, value]: readonly [string, string]): boolean {
+  if (name.endsWith('conninfo')) return /password|:\/\//.test(value);
+  return /_command$|^pg_keeper\.pgbouncer$|^(?!pg_keeper\.).*\./.test(name);
+}
+
 /** The settings in the block of an earlier run. Null if the file has no block. */
 export function settingsInBlock(configFile: string): SettingValues | null {
-  const entries = blockIn(fileText(configFile))?.flatMap((line) => parseLine(line) ?? []);
+  const entries = blockIn(fileText(configFile))
+    ?.flatMap((line) =>
+      parseLine(line)?.value === privateFileName ? fileText(privateFileOf(configFile)).split('\n') : [line],
+    )
+    .flatMap((line) => parseLine(line) ?? []);
   return entries === undefined ? null : Object.fromEntries(entries.map(({ name, value }) => [name, value]));
 }
 
@@ -79,7 +97,16 @@ export const workersOverrides: readonly string[] = [
 
 /** Also removes these settings from postgresql.auto.conf, where they would win. */
 export function writeSettings(configFile: string, dataDirectory: string, settings: SettingValues): void {
-  editFile(configFile, (text) => withBlock(text, linesOf(settings), 'bottom'));
+  const all = Object.entries(settings);
+  const secret = linesOf(Object.fromEntries(all.filter(mayHoldSecret)));
+  const lines = [
+    ...linesOf(Object.fromEntries(all.filter((one) => !mayHoldSecret(one)))),
+    ...(secret.length === 0 ? [] : [settingLine('include_if_exists', privateFileName)]),
+  ];
+  const { uid, gid } = statSync(dataDirectory);
+  if (secret.length > 0)
+    replaceFile(privateFileOf(configFile), bytesOfText(`${secret.join('\n')}\n`), { uid, gid });
+  editFile(configFile, (text) => withBlock(text, lines, 'bottom'));
   removeFromAutoConf(
     dataDirectory,
     (name) => Object.hasOwn(settings, name) && !workersOverrides.includes(name),

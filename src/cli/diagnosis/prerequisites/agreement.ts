@@ -1,11 +1,11 @@
 /** Checks the settings that must agree on all nodes, because any node may become master. Pure. */
 
-import { mask, maskRules } from '../../../settings/hba/secrets.js';
 import { placeOf } from '../../../core/formats/conninfo.js';
 import type { Wish } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
 import { resolveWish } from '../../../core/replication/sync-plan.js';
 import type { ShownSettings } from '../../../postgres/voting/worker-settings.js';
+import { mask, maskRules } from '../../../settings/hba/secrets.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { parseConsoles } from '../../../settings/pgbouncer.js';
 import type { SettingName } from '../../../settings/settings.js';
@@ -231,7 +231,9 @@ function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]
           'add these lines to the rules that pgkeeper hba shows, and give them to every node with pgkeeper hba --file FILE:',
           ...missing.map(maskRules),
           ...(missing.some((rule) => maskRules(rule) !== rule)
-            ? [`a line with ${mask} has a password: copy that line from pg_hba.conf of ${registry.master} to that of ${name} instead`]
+            ? [
+                `a line with ${mask} has a password: copy that line from pg_hba.conf of ${registry.master} to that of ${name} instead`,
+              ]
             : []),
         ].join('\n'),
       ),
