@@ -18,6 +18,7 @@ const versionFiles = [
   'servers/half-rewound',
   'servers/harmful-settings',
   'servers/hba-trial',
+  'servers/join-access',
   'servers/master-again',
   'servers/poll',
   'servers/registry-conninfo',

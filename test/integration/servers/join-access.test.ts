@@ -127,6 +127,7 @@ describe("join keeps the meaning of the master's configuration", { concurrency: 
     const roles = [...new Set(clients.map(([user]) => `create role "${user}" login;`))].join('');
     await n1.query(`${roles} create role "Former Staff" role former`);
     await n1.query("alter system set archive_command = 'true --cipher-pass=hunter2'");
+    await n1.query("select pg_create_physical_replication_slot('keeps_wal', true)");
     const source = `host=127.0.0.1 port=${port(n1)} user=pgkeeper passfile=${passfile}`;
     await postgres('pg_basebackup', '-d', source, '-D', adopted.data, '-R', '-N', '-c', 'fast');
     await postgres('pg_ctl', 'stop', '-D', n1.data);
@@ -141,7 +142,7 @@ describe("join keeps the meaning of the master's configuration", { concurrency: 
       join(site, 'postgresql.conf'),
       `hba_file = '${site}/pg_hba.conf'\nident_file = '${site}/pg_ident.conf'\nwork_mem = '7MB'
       ssl = on\nssl_ca_file = '${site}/ca.crt'\nssl_crl_file = 'ca.crl'\nssl_min_protocol_version = 'TLSv1.3'
-      app.key = 'hunter2'\napp.key_file = '/nowhere'\npg_keeper.http_listen = '*:1'\n`,
+      app.key = 'hunter2'\npg_keeper.priority = 7\npg_keeper.http_listen = '*:1'\n`,
     );
     const workers = readFileSync(join(site, 'pg_hba.conf'), 'utf8').replace(/^host all all .*\n/gm, '');
     write(
@@ -175,7 +176,7 @@ host all nobody all radius radiusservers="127.0.0.1,127.0.0.2" radiussecrets="hu
     current_setting('pg_keeper.keepalive_time') as keepalive`;
 
   test('an empty directory, although the copy leaves out links', async () => {
-    assert.match(await joins(empty, 0), /not taken over: .*app\.key_file/);
+    assert.match(await joins(empty, 0), /not taken over: .*pg_keeper\.priority/);
     await actsAsMaster(empty);
     assert.deepEqual(await empty.query(settings), await n1.query(settings));
     const kept = [...saveConfiguration(empty.data).keys()];
