@@ -82,6 +82,16 @@ describe('pgkeeper hba', { concurrency: false }, () => {
     await edit('n2', () => original);
   });
 
+  step('a password is never printed, and survives when the printed rules are given back', async () => {
+    const secret = 'host all nobody all radius radiusservers=127.0.0.1 radiussecrets=hunter2\n';
+    const outcomes = [await give(secret, '--json'), await run('hba')];
+    const printed = outcomes[1]?.out ?? '';
+    assert.doesNotMatch(JSON.stringify(outcomes), /hunter2/);
+    assert.equal((await give(printed.replace('nobody', 'other'))).code, 2);
+    assert.equal((await give(`# again\n${printed}`)).code, 0);
+    assert.ok(textOf('n2').includes(`# again\n${secret}`));
+  });
+
   step('rules reach every node, win over its own lines, and come back byte for byte', async () => {
     const rules = Buffer.concat([
       Buffer.from('\ufeff# END pgkeeper hba\r\n# caf'),
