@@ -51,7 +51,14 @@ import {
   sharedSettings,
 } from './join-settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './join-source.js';
-import { directoryAt, isRunning, isStandby, type LocalServer } from './local-server.js';
+import {
+  directoryAt,
+  hbaFileOf,
+  identFileOf,
+  isRunning,
+  isStandby,
+  type LocalServer,
+} from './local-server.js';
 import { nodeRequestOf, type SettingValues } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from './owner.js';
 import { storedPassword } from './password.js';
@@ -191,12 +198,14 @@ async function decide(
     ),
   };
   const situation = { source, origin, target, copies, owner };
-  const configFile = copies
-    ? (target.configFile ?? join(dataDirectory, 'postgresql.conf'))
-    : directoryAt(options.dataDirectory).configFile;
+  const adopted = copies ? null : directoryAt(options.dataDirectory);
+  const configFile = adopted?.configFile ?? target.configFile ?? join(dataDirectory, 'postgresql.conf');
   // A registered node's rules are its operator's.
   const isNew = copies || registered === undefined;
-  const ruleFiles = ruleFilesOf(situation, configFile);
+  const ruleFiles =
+    adopted === null
+      ? ruleFilesOfCopy(situation, configFile)
+      : { hba_file: hbaFileOf(adopted), ident_file: identFileOf(adopted) };
   const shared = takenSettings(situation, isNew);
   const node = { source, owner, dataDirectory, copies, own: keptEntries(situation), given: request.settings };
   const ready = found.complete(
@@ -431,14 +440,12 @@ function takenSettings(situation: Situation, isNew: boolean): SettingValues {
   return { ...shared, ...raisedLimits(origin.limits, (limit) => master[limit] ?? lastValue(own, limit)) };
 }
 
-/** In a copy, a file that lies in the master's data directory keeps its place. */
-function ruleFilesOf(situation: Situation, configFile: string): RuleFiles {
-  const { source, target, copies } = situation;
+/** A file that lies in the master's data directory keeps its place. */
+function ruleFilesOfCopy(situation: Situation, configFile: string): RuleFiles {
+  const { source, target } = situation;
   const pathOf = (name: keyof RuleFiles, usual: string): string => {
     const copied =
-      copies && target.configFile === null
-        ? pathWithin(source.paths.data_directory, source.paths[name])
-        : null;
+      target.configFile === null ? pathWithin(source.paths.data_directory, source.paths[name]) : null;
     return resolve(configFile, '..', copied ?? lastValue(keptEntries(situation), name) ?? usual);
   };
   return { hba_file: pathOf('hba_file', 'pg_hba.conf'), ident_file: pathOf('ident_file', 'pg_ident.conf') };

@@ -31,13 +31,19 @@ export function directoryAt(path: string): DataDirectory {
 }
 
 /** As at the last start. By default the file is in the folder of -D, even if config_file leads elsewhere. */
-export function hbaFileOf({ path, configFile, contents }: DataDirectory): string {
-  const named = commandLineSettings(path).get('hba_file') ?? lastValue(contents.entries, 'hba_file');
+function ruleFileOf({ path, configFile, contents }: DataDirectory, setting: string, usual: string): string {
+  const named = commandLineSettings(path).get(setting) ?? lastValue(contents.entries, setting);
   const words = commandLineWords(path);
   const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
   const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
-  return resolve(isInData ? path : dirname(configFile), named ?? 'pg_hba.conf');
+  return resolve(isInData ? path : dirname(configFile), named ?? usual);
 }
+
+export const hbaFileOf = (directory: DataDirectory): string =>
+  ruleFileOf(directory, 'hba_file', 'pg_hba.conf');
+
+export const identFileOf = (directory: DataDirectory): string =>
+  ruleFileOf(directory, 'ident_file', 'pg_ident.conf');
 
 export const isRunning = (dataDirectory: string): boolean =>
   existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
