@@ -31,13 +31,14 @@ static bool must_commit = false;
  * The worker must write the registry to get a lease at all, and an operator's
  * commands must be able to repair a cluster.  Any client can choose their
  * application_name, so the role must also have the right to give orders.
+ * On a server without a free connection, such a session is a WAL sender.
  */
 static bool
 is_pgkeeper_session(void)
 {
 	const char *name = application_name;
 
-	if (MyBackendType != B_BACKEND ||
+	if ((MyBackendType != B_BACKEND && MyBackendType != B_WAL_SENDER) ||
 		(strncmp(name, "pgk ", 4) != 0 && strncmp(name, "pgkeeper ", 9) != 0 &&
 		 strcmp(name, "pgkeeper") != 0))
 		return false;

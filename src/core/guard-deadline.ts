@@ -12,7 +12,7 @@ import type { Election } from './model/election-state.js';
 import { phases } from './model/election-state.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './model/types.js';
-import { isAlone, mustFence, silenceBoundMs } from './own-server/own-server.js';
+import { downUntil, isAlone, mustFence, silenceBoundMs } from './own-server/own-server.js';
 
 export type GuardOrder =
   /** Kill the server at `at` (the worker's monotonic time, ms) unless another order arrives first. */
@@ -87,7 +87,7 @@ export function guardOrder(k: Keeper): GuardOrder {
       // This worker never saw the server answer. It may be a hung master, so keep the previous worker's
       // order.
       if (!role.wasMaster) return { kind: 'unchanged' };
-      const atLatest = role.since + failoverTimeMs(k.settings);
+      const atLatest = downUntil(k, role);
       if (!hasLease(k))
         return endAt(role.server === 'unknown' ? Math.min(silentUntil, atLatest) : atLatest, false);
       // A server that answers but rejects this worker (too many clients, a changed password) is not dead.

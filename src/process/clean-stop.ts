@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { formatDuration } from '../text/duration.js';
 import { createFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
@@ -122,7 +123,8 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
       throw new Error(
         `the server exited without a clean shutdown (pg_control state "${readControlFile(dataDirectory).state}")`,
       );
-    if (performance.now() > until) throw new Error(`the server did not stop within ${deadlineMs} ms`);
+    if (performance.now() > until)
+      throw new Error(`the server did not stop within shutdown_timeout (${formatDuration(deadlineMs)})`);
     if (performance.now() > consumersEndAt) {
       endLogicalWalSenders(dataDirectory, consumers);
       consumersEndAt = performance.now() + consumerBoundMs;

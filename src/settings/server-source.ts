@@ -32,6 +32,7 @@ export async function readServerSettings(conninfo: string, deadlineMs: number): 
     {
       applicationName: 'pgkeeper settings',
       connectTimeoutMs: deadlineMs,
+      whenFull: 'any-sender',
     },
     async (client) => {
       return await settingsOf(client, deadlineMs);

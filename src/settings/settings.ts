@@ -30,6 +30,8 @@ export const shortestLeaseMs = 150;
 /** Bounds of pgbouncer_timeout. PgBouncer fails clients that wait longer than query_wait_timeout (120 s). */
 const shortestPauseMs = 100;
 const longestPauseMs = 60_000;
+/** The handover unit's TimeoutStopSec allows for this shutdown_timeout. */
+export const longestShutdownMs = 600_000;
 /** 100 years. No timer uses this value, so it may exceed the usual limit. */
 const longestRetentionMs = 36_500 * 86_400_000;
 
@@ -127,6 +129,12 @@ export const settingsTable = {
     "shell command that starts the server (default: the server's systemd unit, or else pg_ctl)",
   ),
   stopCommand: setting('stop_command', command, '', 'shell command that stops the server (default pg_ctl)'),
+  shutdownTimeoutMs: setting(
+    'shutdown_timeout',
+    duration(1000, longestShutdownMs),
+    '30s',
+    "how long the master's shutdown may take in a switchover; then it is killed and stays master",
+  ),
   handoverOnStop: setting(
     'handover_on_stop',
     onOff,
@@ -329,6 +337,7 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     quorum: settings.quorum,
     priority: settings.priority,
     startupGraceMs: settings.startupGraceMs,
+    shutdownTimeoutMs: settings.shutdownTimeoutMs,
     fencingCommand: settings.fencingCommand !== '',
     poolPauseMs: settings.pgbouncer.length > 0 ? settings.pgbouncerTimeoutMs : 0,
     seed,

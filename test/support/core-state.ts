@@ -12,6 +12,7 @@ export const defaultSettings: Omit<CoreSettings, 'name' | 'seed'> = {
   quorum: 'auto',
   priority: 100,
   startupGraceMs: 30_000,
+  shutdownTimeoutMs: 30_000,
   fencingCommand: false,
   poolPauseMs: 0,
 };

@@ -359,6 +359,14 @@ export function answerOf(cluster: Pick<ClusterPoll, 'nodes'>, name: string | nul
   return answered(nodeOf(cluster, name));
 }
 
+/** The voters that run, but had no connection for this poll. Workers keep the sessions that they have there. */
+export function unknownVoters({ nodes, registry }: ClusterPoll): readonly string[] {
+  return nodes
+    .filter(({ poll }) => poll.kind === 'silent' && poll.failure.kind === 'too-many-connections')
+    .map(({ voter }) => voter.name)
+    .filter((name) => registry.voters.some((voter) => voter.name === name));
+}
+
 /** The registered master. Null unless it answers and is writable. */
 export function masterOf(cluster: ClusterPoll): Answered | null {
   const poll = answerOf(cluster, cluster.registry.master);

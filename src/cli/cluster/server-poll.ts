@@ -4,7 +4,7 @@ import type pg from 'pg';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
-import { backstopFor, queryWithDeadline } from '../../postgres/client/connect.js';
+import { backstopFor, queryWithDeadline, usesWalSender } from '../../postgres/client/connect.js';
 import { isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import {
   type Durability,
@@ -49,6 +49,8 @@ export interface RegisteredNode {
 export interface Answered {
   readonly kind: 'answered';
   readonly observation: Observation;
+  /** The server had no free connection, so this poll used a WAL sender. */
+  readonly isFull?: boolean;
   /** For a witness: its other users. */
   readonly neighbours?: Neighbours;
   readonly registered: readonly RegisteredNode[];
@@ -180,7 +182,7 @@ export async function pollServer(
     const seen = await observe(client, withRegistry, witness, deadlineMs);
     // Reading the fork point of such a server fails, and aborts the transaction, if this role may not read files.
     if (isManualPromotion(seen.observation)) await ask('rollback to observed');
-    return await readDetails(ask, seen, withRegistry, witness);
+    return { ...(await readDetails(ask, seen, withRegistry, witness)), isFull: usesWalSender(client) };
   } finally {
     await ask('rollback').catch(() => undefined);
   }

@@ -11,7 +11,7 @@ import { type ConnectionOptions, conninfoOf } from '../connection/connection-opt
 import type { Diagnosis } from '../diagnosis/diagnose.js';
 import { diagnose, findingsFor } from '../diagnosis/diagnose.js';
 import { warningText } from '../diagnosis/finding.js';
-import type { Forecast } from '../diagnosis/forecast/forecast.js';
+import { type Forecast, unknownText } from '../diagnosis/forecast/forecast.js';
 import { outageLines } from '../diagnosis/forecast/outage.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson, wrapped } from '../terminal/output.js';
@@ -56,11 +56,18 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
     votes: forecast.votes,
     commits: forecast.commits,
     outage: forecast.outage,
+    unknown: forecast.unknown,
     warnings: findingsFor('explain', diagnosis).map(warningText),
   };
 }
 
 export function linesOf(forecast: Explanation): readonly string[] {
+  if (forecast.unknown.length > 0)
+    return [
+      item(
+        `The last known master is ${forecast.master} (epoch ${forecast.epoch}), and ${unknownText(forecast)}.`,
+      ),
+    ];
   return [
     ...headline(forecast),
     '',

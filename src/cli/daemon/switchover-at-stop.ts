@@ -3,24 +3,26 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { openClient, queryWithDeadline } from '../../postgres/client/connect.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
+import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { readMoveFacts, searchBoundsMs } from '../cluster/move-facts.js';
 import { warningText } from '../diagnosis/finding.js';
 import { switchoverLosses } from '../diagnosis/moves/switchover.js';
 import { untilFinished } from '../requests/switchover-request.js';
 
-/** Includes the preceding checkpoint, which may take long. systemd waits 90 s by default. */
-const boundMs = 80_000;
+/** The time in addition to shutdown_timeout, mainly for the checkpoint. systemd waits 90 s by default. */
+const switchoverMs = 50_000;
 const connectMs = 5000;
 const pollMs = 50;
 
 /** Never rejects, because the worker must stop whatever the outcome. */
 export async function handOver(
-  ownConninfo: string,
+  { ownConninfo, shutdownTimeoutMs }: Pick<Settings, 'ownConninfo' | 'shutdownTimeoutMs'>,
   state: () => string,
   log: (message: string) => void,
 ): Promise<void> {
   if (!state().startsWith('master:')) return;
+  const boundMs = switchoverMs + shutdownTimeoutMs;
   const until = performance.now() + boundMs;
   try {
     for (const loss of switchoverLosses(await readMoveFacts(ownConninfo, searchBoundsMs.urgent), null))

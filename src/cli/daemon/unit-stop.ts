@@ -20,8 +20,8 @@ import { lossesOf } from '../diagnosis/moves/losses.js';
 import { untilFinished } from '../requests/switchover-request.js';
 import type { HostWatch } from './host-watch.js';
 
-/** The handover unit's TimeoutStopSec is longer than this and the stop of a server outside its unit. */
-export const handoverBoundMs = 60_000;
+/** What a handover may take in addition to the shutdown. */
+const switchoverMs = 30_000;
 const outsideStopBoundMs = 25_000;
 /** systemd removes the start socket and calls the worker in either order. */
 const socketBoundMs = 2000;
@@ -36,6 +36,15 @@ export interface UnitStopOptions {
   readonly log: (message: string) => void;
 }
 
+function handoverBoundMs({ shutdownTimeoutMs }: Pick<Settings, 'shutdownTimeoutMs'>): number {
+  return switchoverMs + shutdownTimeoutMs;
+}
+
+/** The handover unit's TimeoutStopSec must be longer than this. */
+export function unitStopBoundMs(shutdownTimeoutMs: number): number {
+  return handoverBoundMs({ shutdownTimeoutMs }) + outsideStopBoundMs;
+}
+
 /** Never rejects, because the unit must stop whatever the outcome. */
 export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
   const { settings, unit, control, watch, log } = options;
@@ -47,7 +56,7 @@ export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
   const dataDirectory = settings().dataDirectory ?? '';
   if ((await runningPostmaster(dataDirectory)) === null) return;
   await watch.whileStopping(async () => {
-    const until = performance.now() + handoverBoundMs;
+    const until = performance.now() + handoverBoundMs(settings());
     await leaveCluster(options, until).catch((error: unknown) =>
       log(`the unit stops without a handover: ${maskedMessageOf(error)}`),
     );
@@ -75,7 +84,8 @@ async function leaveCluster(options: UnitStopOptions, until: number): Promise<vo
   );
   log(`systemd stops the server's unit: handing over first (request ${id})`);
   const request = await finished(id);
-  if (request === null) throw new Error(`the switchover took longer than ${handoverBoundMs / 1000} s`);
+  if (request === null)
+    throw new Error(`the switchover took longer than ${handoverBoundMs(settings()) / 1000} s`);
   if (request.state !== 'done') throw new Error(`switchover ${request.state}: ${request.reason}`);
   log(`handed over: ${request.reason}`);
 }

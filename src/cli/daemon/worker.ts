@@ -425,7 +425,7 @@ class Daemon {
 
   #handOver(): Promise<void> {
     const log = (message: string) => this.#logger.info(message);
-    return handOver(this.#settings.ownConninfo, () => this.#shownState, log);
+    return handOver(this.#settings, () => this.#shownState, log);
   }
 
   /**

@@ -218,6 +218,11 @@ function signOfLife(link: Link, at: number): void {
   link.misses = 0;
 }
 
+/** How long a server that is starting up or shutting down counts as alive. */
+function graceMs({ settings }: Keeper, { failure }: Link): number {
+  return Math.max(settings.startupGraceMs, isStopping(failure) ? settings.shutdownTimeoutMs : 0);
+}
+
 function lost(
   k: Keeper,
   turn: Turn,
@@ -248,7 +253,7 @@ function lost(
   else link.startingSince ??= k.now;
   if (
     isSignOfLife(event.failure) &&
-    (link.startingSince === null || k.now - link.startingSince < k.settings.startupGraceMs)
+    (link.startingSince === null || k.now - link.startingSince < graceMs(k, link))
   ) {
     signOfLife(link, k.now);
   } else {

@@ -149,6 +149,8 @@ export interface HandoverStop {
   end: Lsn | null;
   /** When the current phase began. */
   phaseAt: number;
+  /** When the server is fenced unless it is master again. The lease must last until then too. */
+  until: number;
 }
 
 /** Whether the master has WAL from that position on. */

@@ -240,6 +240,8 @@ export interface CoreSettings {
   readonly quorum: 'auto' | 'strict';
   readonly priority: number;
   readonly startupGraceMs: number;
+  /** How long a clean shutdown of the master may take. */
+  readonly shutdownTimeoutMs: number;
   readonly fencingCommand: boolean;
   /** How long a PAUSE of the PgBouncers may take; 0 = none is named. */
   readonly poolPauseMs: number;

@@ -199,11 +199,23 @@ function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
 }
 
 /**
+ * When a master that has not come back is fenced. A slow shutdown does not use up that time while no other
+ * node can be elected.
+ */
+export function downUntil(k: Keeper, role: Down): number {
+  const failoverMs = failoverTimeMs(k.settings);
+  if (!hasLease(k) && !isAlone(k)) return role.since + failoverMs;
+  if (role.handover !== undefined) return role.handover.until;
+  const stoppedAt = role.server === 'stopped-clean' ? ownLink(k).lastAlive : role.since;
+  return Math.max(role.since, stoppedAt) + failoverMs;
+}
+
+/**
  * After a clean stop a master keeps its votes for T, because a restart is not a failure, and is then fenced.
  * Any other stopped server is left for the operator to start.
  */
 function decideStopped(k: Keeper, turn: Turn, role: Down): void {
-  const until = role.since + failoverTimeMs(k.settings);
+  const until = downUntil(k, role);
   if ((role.wasMaster || mayHaveLed(k)) && due(k, turn, until)) return retire(k, turn);
   if (due(k, turn, role.retryAt)) {
     role.retryAt = k.now + Math.min(500, k.settings.keepaliveTimeMs / 4);

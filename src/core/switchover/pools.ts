@@ -11,11 +11,10 @@ import type { KeeperEvent } from '../model/events.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 
-/**
- * Allows T for the stop, T for the target, and time for after_command. After that, errors beat hanging
- * clients.
- */
-const lastResortInT = 4;
+/** Allows for the shutdown, the target's election and after_command. After that, errors beat hanging clients. */
+function lastResortMs({ settings }: Keeper): number {
+  return settings.shutdownTimeoutMs + 3 * failoverTimeMs(settings);
+}
 
 export function namesPools(k: Keeper): boolean {
   return k.settings.poolPauseMs > 0;
@@ -24,7 +23,7 @@ export function namesPools(k: Keeper): boolean {
 /** The pools count as paused from here on, because the answer may get lost. */
 export function pausePools(k: Keeper, turn: Turn, request: number): void {
   const epoch = k.registry?.epoch ?? 0;
-  k.poolsPaused = { request, epoch, until: k.now + lastResortInT * failoverTimeMs(k.settings) };
+  k.poolsPaused = { request, epoch, until: k.now + lastResortMs(k) };
   turn.effects.push({ kind: 'pause-pools', deadlineMs: k.settings.poolPauseMs });
 }
 
@@ -46,7 +45,7 @@ export function watchPools(k: Keeper, turn: Turn): void {
   const isOpen = registry?.nodes.some(({ request }) => request?.id === paused.request) === true;
   if (isNewer && !isOpen) return resumePools(k, turn);
   if (!due(k, turn, paused.until)) return;
-  note(k, turn, 'pools-paused-too-long', { forMs: lastResortInT * failoverTimeMs(k.settings) });
+  note(k, turn, 'pools-paused-too-long', { forMs: lastResortMs(k) });
   resumePools(k, turn);
 }
 

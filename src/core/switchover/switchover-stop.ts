@@ -14,13 +14,12 @@ import { failoverTimeMs } from '../model/types.js';
 
 type Down = Extract<Role, { kind: 'down' }>;
 
-/**
- * T is shared out: half for the stop, a quarter for the target's answer, a quarter for a restart on failure.
- */
-const stopShare = 0.5;
+/** T begins when the server has stopped. This share is for the target's answer, and the rest for a restart. */
 const verifyShare = 0.25;
 
 export function enterHandover(k: Keeper, turn: Turn, target: string): void {
+  const { shutdownTimeoutMs } = k.settings;
+  const until = k.now + shutdownTimeoutMs + failoverTimeMs(k.settings);
   k.role = {
     kind: 'down',
     wasMaster: true,
@@ -28,9 +27,9 @@ export function enterHandover(k: Keeper, turn: Turn, target: string): void {
     server: 'stopping',
     retryAt: k.now,
     tries: 0,
-    handover: { target, end: null, phaseAt: k.now },
+    handover: { target, end: null, phaseAt: k.now, until },
   };
-  turn.effects.push({ kind: 'stop-server', deadlineMs: stopShare * failoverTimeMs(k.settings) });
+  turn.effects.push({ kind: 'stop-server', deadlineMs: shutdownTimeoutMs });
 }
 
 export function isHandingOver(role: Down): boolean {
@@ -43,8 +42,8 @@ export type HandoverStep = 'wait' | 'retire' | 'back';
 export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverStep {
   const { handover } = role;
   if (handover === undefined) return 'retire';
-  // Without the lease, or after T, other nodes may stand for election. This server must not be master then.
-  if (!hasLease(k) || due(k, turn, role.since + failoverTimeMs(k.settings))) return 'retire';
+  // Without the lease another node may be elected, so this server must not be master.
+  if (!hasLease(k) || due(k, turn, handover.until)) return 'retire';
   if (role.server === 'resuming') return untilWritable(k, turn, handover.phaseAt);
   if (role.server === 'stopping') return 'wait';
   const link = linkOf(k, handover.target);
@@ -109,6 +108,7 @@ export function ingestHandoverStop(k: Keeper, turn: Turn, role: Down, event: Kee
   const { handover } = role;
   if (handover === undefined) return 'wait';
   if (event.kind === 'server-stopped' && role.server === 'stopping') {
+    handover.until = k.now + failoverTimeMs(k.settings);
     if (!event.ok || event.end === null) {
       return breakOff(k, turn, role, event.ok ? 'the master did not shut down cleanly' : event.detail);
     }

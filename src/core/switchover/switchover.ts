@@ -278,13 +278,15 @@ export function ingestHandover(
     const tookMs = k.now - h.since;
     h.checkpoints += 1;
     const isLast = h.checkpoints >= checkpointTries;
-    if (tookMs <= failoverTimeMs(k.settings) / (isLast ? 2 : 4)) return enter(k, h, 'pause');
+    const bearableMs = k.settings.shutdownTimeoutMs / 2;
+    const shortMs = Math.min(bearableMs, failoverTimeMs(k.settings) / 4);
+    if (tookMs <= (isLast ? bearableMs : shortMs)) return enter(k, h, 'pause');
     if (!isLast) return enter(k, h, 'checkpoint');
     fail(
       k,
       turn,
       h,
-      `${checkpointTries} checkpoints in a row were slow, the last took ${Math.round(tookMs)} ms; the shutdown would take as long`,
+      `${checkpointTries} checkpoints in a row were slow, the last took ${Math.round(tookMs)} ms; the shutdown would take as long, which is more than half of shutdown_timeout`,
     );
   }
   if (event.kind === 'pools-paused' && h.phase === 'pause' && h.sent) {

@@ -10,6 +10,7 @@ import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connecti
 import { onDeadline } from './deadline.js';
 import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';
+import { isSpareSql, withValues } from './sender-session.js';
 import { type Encryption, ServerStream } from './server-stream.js';
 import { sessionSettingsSql, watchVersion } from './session-settings.js';
 
@@ -26,10 +27,15 @@ export interface OpenOptions {
   readonly startupTimeoutMs?: number;
   /**
    * Opens a replication connection, as pg_basebackup and WAL receivers do. With 'database' it also accepts
-   * SQL without parameters. It counts against max_wal_senders, so it is available when clients have used up
+   * SQL. It counts against max_wal_senders, so it is available when clients have used up
    * max_connections.
    */
   readonly replication?: true | 'database';
+  /**
+   * What openClient does if the server has no free connection. By default it takes a WAL sender that the
+   * standbys can spare. 'any-sender' is for a session without which the local server would be fenced.
+   */
+  readonly whenFull?: 'fail' | 'any-sender';
   /** Ignores PGPASSWORD: the password must come from the conninfo or the password file. */
   readonly ownPasswordOnly?: boolean;
   /** The target is PgBouncer's admin console, which does not accept SQL. */
@@ -112,6 +118,23 @@ class Client extends pg.Client {
   }
 }
 
+/** A WAL sender accepts only the simple query protocol. This client supports only the forms that return a promise. */
+class SenderClient extends Client {
+  override readonly query = (async (
+    given: string | pg.QueryConfig,
+    givenValues?: readonly unknown[],
+  ): Promise<unknown> => {
+    const { text, values = givenValues ?? [] } = typeof given === 'string' ? { text: given } : given;
+    if (values.length === 0) return super.query(text);
+    return [await super.query(withValues(text, values))].flat().at(-1);
+  }) as pg.Client['query'];
+}
+
+/** True if the client has a WAL sender's slot. */
+export function usesWalSender(client: pg.Client): boolean {
+  return client instanceof SenderClient;
+}
+
 interface Opened {
   readonly client: pg.Client;
   readonly config: pg.ClientConfig;
@@ -124,7 +147,7 @@ async function start(client: pg.Client, options: OpenOptions): Promise<void> {
     await client.connect();
     if (options.replication === true || options.adminConsole === true) return;
     const deadlineMs = options.startupTimeoutMs ?? options.connectTimeoutMs;
-    await queryWithDeadline(client, sessionSettingsSql(major()), [], deadlineMs);
+    await queryWithDeadline(client, sessionSettingsSql(major(), usesWalSender(client)), [], deadlineMs);
   } catch (error) {
     discardClient(client);
     throw error;
@@ -162,7 +185,7 @@ async function open(conninfo: string, options: OpenOptions): Promise<Opened> {
   const keywords = resolveKeywords(conninfo, options.ownPasswordOnly === true ? ['PGPASSWORD'] : []);
   const prepare = (encryption: Encryption): Opened => {
     const config = configFor(keywords, options, encryption);
-    const client = new Client(config);
+    const client = options.replication === 'database' ? new SenderClient(config) : new Client(config);
     // PgBouncer refuses the startup parameter `options`, which `pg` fills from PGOPTIONS.
     if (options.adminConsole === true)
       Object.assign(Reflect.get(client, 'connectionParameters'), { options: '' });
@@ -186,7 +209,30 @@ async function open(conninfo: string, options: OpenOptions): Promise<Opened> {
 
 /** Returns a connected client. Its later errors are never uncaught. A timeout closes its socket. */
 export async function openClient(conninfo: string, options: OpenOptions): Promise<pg.Client> {
-  return (await open(conninfo, options)).client;
+  try {
+    return (await open(conninfo, options)).client;
+  } catch (error) {
+    const isOrdinary = options.replication === undefined && options.adminConsole !== true;
+    const isFull = classifyFailure(error).kind === 'too-many-connections';
+    if (!isFull || !isOrdinary || options.whenFull === 'fail') throw error;
+    // The first error is the one to report: it names the cause, and shows that the server runs.
+    const client = await openOnWalSender(conninfo, options).catch(() => null);
+    if (client === null) throw error;
+    return client;
+  }
+}
+
+/** Null if the standbys may need that WAL sender. */
+async function openOnWalSender(conninfo: string, options: OpenOptions): Promise<pg.Client | null> {
+  const { client } = await open(conninfo, { ...options, replication: 'database' });
+  let isKept = false;
+  try {
+    const { rows } = await queryWithDeadline(client, isSpareSql, [], options.connectTimeoutMs);
+    isKept = options.whenFull === 'any-sender' || (rows[0] as { readonly is_spare: boolean }).is_spare;
+    return isKept ? client : null;
+  } finally {
+    if (!isKept) discardClient(client);
+  }
 }
 
 /**

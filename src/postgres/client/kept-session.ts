@@ -37,6 +37,8 @@ export class KeptSession {
     const client = await openClient(conninfo, {
       applicationName: this.#applicationName,
       connectTimeoutMs: deadlineMs,
+      // It would keep a WAL sender from the sessions that hold votes.
+      whenFull: 'fail',
     });
     // Forget a session that the server has ended, so that the next use reconnects instead of failing.
     client.once('end', () => this.#forget(client));

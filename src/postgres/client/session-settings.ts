@@ -60,20 +60,28 @@ const wherePermitted: Readonly<Record<string, string>> = {
   'auto_explain.log_parameter_max_length': '0',
 };
 
+/** Likewise, in a WAL sender. There a parameter is part of its statement, and it may hold a password. */
+const unlogged: Readonly<Record<string, string>> = {
+  log_statement: 'none',
+  log_min_error_statement: 'panic',
+  log_min_duration_statement: '-1',
+  log_min_duration_sample: '-1',
+};
+
 function setWhere(values: Readonly<Record<string, string>>, condition: string): string {
   const rows = Object.entries(values).map(([name, value]) => `('${name}', '${value}')`);
   return `select set_config(name, value, false) from (values ${rows.join(', ')}) s (name, value)
   where current_setting(name, true) <> value and ${condition}`;
 }
 
-export function sessionSettingsSql(major: number): string {
+export function sessionSettingsSql(major: number, isWalSender = false): string {
   const all = { ...(major >= 17 ? { transaction_timeout: '0' } : {}), ...settings };
   const maySet =
     major >= 15 ? "has_parameter_privilege(name, 'set')" : "current_setting('is_superuser') = 'on'";
   return [
     ...Object.entries(all).map(([name, value]) => `set ${name} = ${value}`),
     setWhere(whereKnown, 'true'),
-    setWhere(wherePermitted, maySet),
+    setWhere({ ...wherePermitted, ...(isWalSender ? unlogged : {}) }, maySet),
   ].join('; ');
 }
 

@@ -28,7 +28,11 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
     'select current_database() as name',
   );
   const conninfo = withKeywords(session.conninfo, { dbname: database[0]?.name ?? 'postgres' });
-  const options = { applicationName: 'pgkeeper marker', connectTimeoutMs: deadlineMs / 2 };
+  const options = {
+    applicationName: 'pgkeeper marker',
+    connectTimeoutMs: deadlineMs / 2,
+    whenFull: 'any-sender',
+  } as const;
   // Clients whose commits wait may have used up all connections. That must not end this session, which holds
   // the vote.
   const marker = await openClient(conninfo, options).catch(maskedMessageOf);

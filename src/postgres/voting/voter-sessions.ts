@@ -118,6 +118,7 @@ export class PostgresVoterSessions implements VoterSessions {
         applicationName: this.#applicationName(witness),
         connectTimeoutMs: this.#options.connectTimeoutMs(),
         startupTimeoutMs: this.#options.startupTimeoutMs(),
+        ...(conninfo === null ? { whenFull: 'any-sender' as const } : {}),
       });
     const client = await open();
     if (session.ended) return discardClient(client);

@@ -19,6 +19,8 @@ export async function unfitness(source: string): Promise<string | null> {
     {
       applicationName: 'pgkeeper rejoin',
       connectTimeoutMs: askBoundMs,
+      // pg_rewind needs an ordinary connection.
+      whenFull: 'fail',
     },
     async (client) => {
       const { rows } = await queryWithDeadline(

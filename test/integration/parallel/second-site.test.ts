@@ -124,6 +124,11 @@ describe('a second site', { concurrency: false }, () => {
     await sites.assertNothingLost(sites.node('r1'));
     await server('r1').query('create table after_loss ()');
     for (const name of ['r2', 'r3']) await untilMarked(name, 'after_loss');
+    const reasons = sites
+      .node('r1')
+      .worker.decisions()
+      .map(({ reason }) => reason);
+    assert.ok(!reasons.includes('server-retired'), 'the worker of r1 has not fenced it');
     assert.deepEqual(
       await server('r1').query('select old_master, new_master, reason from pgkeeper.history'),
       [{ old_master: 'n1', new_master: 'r1', reason: 'operator-failover' }],

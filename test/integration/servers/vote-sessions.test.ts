@@ -9,6 +9,7 @@ import { after, afterEach, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import { requestFailover } from '../../../src/cli/commands/failover.js';
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
+import { openClient, usesWalSender } from '../../../src/postgres/client/connect.js';
 import { LocalReports } from '../../../src/postgres/voting/local-reports.js';
 import { resumeLockClass } from '../../../src/postgres/voting/operator-lock.js';
 import { until } from '../../../src/testbed/until.js';
@@ -212,11 +213,32 @@ describe('a vote', { concurrency: false }, () => {
     }
     const session = await sessionTo('n1', 'n2');
     assert.equal(await session.isGranted(), true);
-    // Use up the superuser connections too. The commit hold then cannot be proven, but the vote stays.
     const taken = /too many clients|reserved for/;
     await assert.rejects(async () => {
       for (;;) await clientOf('n1');
     }, taken);
+    const options = { applicationName: 'pgkeeper', connectTimeoutMs: 10_000 };
+    const sender = await openClient(conninfo('n1'), options);
+    clients.push(sender);
+    assert.ok(usesWalSender(sender));
+    const text = `it's \\ "$2"; {é,}`;
+    const values = [text, [text, null], Buffer.from([0, 92, 255]), { text }, null, new Date(1e12), 2n ** 60n];
+    const sql =
+      'select $1::text a, $2::text[] b, $3::bytea c, $4::json d, $5::int e, $6::timestamptz f, 1 + $7::int8 g -- end';
+    const { rows } = await sender.query(sql, values);
+    assert.deepEqual(Object.values(rows[0]), [...values.slice(0, -1), String(2n ** 60n + 1n)]);
+    // The server frees a vote in a WAL sender after lease_ttl, like any other.
+    await session.answer({ kind: 'release', resigns: false, noticeTo: null });
+    assert.equal(await (await sessionTo('n1', 'n3', 'postgres', 1000)).isGranted(), true);
+    await until('the vote is free again', () => session.isGranted());
+    // Two WAL senders stay free for the standbys, unless the session is vital.
+    await assert.rejects(async () => {
+      for (;;) clients.push(await openClient(conninfo('n1'), options));
+    }, taken);
+    const vital = { ...options, whenFull: 'any-sender' } as const;
+    for (let i = 0; i < 2; i++)
+      clients.push(await until('a WAL sender is free', () => openClient(conninfo('n1'), vital)));
+    // The commit hold cannot be proven without any connection, but the vote stays.
     const proof = await session.answer({ kind: 'prove-hold' });
     assert.ok(proof.kind === 'proven' && !proof.proven);
     assert.match(proof.detail, taken);

@@ -73,6 +73,7 @@ export function shapedSettings(
     quorum: settings.quorum,
     priority: settings.priority,
     startupGraceMs: settings.startupGraceMs,
+    shutdownTimeoutMs: settings.shutdownTimeoutMs,
     fencingCommand: settings.fencingCommand,
     poolPauseMs: settings.poolPauseMs,
     seed,

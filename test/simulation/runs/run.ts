@@ -88,12 +88,19 @@ export function topologyOf(seed: number): Topology {
   const pace = random.pick([paces.quick, paces.usual, paces.usual, paces.slow]);
   // Use a separate random stream, so that this choice does not change the others.
   const poolPauseMs = new Random(seed, 5).pick([0, 5000]);
+  const shutdownTimeoutMs = new Random(seed, 45).pick([2000, 30_000]);
   return {
     nodes,
     witnesses,
     wish: random.pick(syncSettings),
     // With two nodes, `auto` would give no guarantees while the only witness is being replaced.
-    settings: { ...defaultSettings, ...pace, quorum: nodes === 2 ? 'strict' : quorum, poolPauseMs },
+    settings: {
+      ...defaultSettings,
+      ...pace,
+      quorum: nodes === 2 ? 'strict' : quorum,
+      poolPauseMs,
+      shutdownTimeoutMs,
+    },
     latencyMs: random.pick([0.2, 0.3, 0.5, 2, 15]),
     clockError: random.pick([0, 0.001, 0.015]),
   };

@@ -10,6 +10,7 @@ import { diagnose, findingsFor, troublesOf } from '../../../src/cli/diagnosis/di
 import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
 import { rehearsalOf, switchoverLosses } from '../../../src/cli/diagnosis/moves/switchover.js';
+import { verdictFindings } from '../../../src/cli/diagnosis/subjects/failover.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { Scrape } from '../../../src/http/metrics/scrape.js';
 import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
@@ -29,6 +30,21 @@ test('a failover to a node with priority 0 needs no consent to a loss, whatever 
     ['no-candidate'],
   );
   assert.equal(outlook.needs_acceptance, false);
+});
+
+test('what a server without a free connection would show is unknown, and no problem', () => {
+  const full = { failure: { kind: 'too-many-connections', message: 'too many clients' } } as const;
+  const findingsOf = (cluster: ClusterPoll) => {
+    const diagnosis = diagnose({ cluster });
+    return [...diagnosis.findings, ...verdictFindings(diagnosis.forecast, diagnosis.findings)];
+  };
+  const unknown = findingsOf(clusterOf({ n2: full, n3: full })).filter(({ level }) => level !== 'ok');
+  assert.deepEqual(
+    unknown.map(({ level, topic, text }) => `${level} ${topic} ${/is unknown/.test(text)}`),
+    ['reachability', 'reachability', 'lease', 'failover'].map((topic) => `warning ${topic} true`),
+  );
+  assert.equal(findingsOf(clusterOf({ n2: lost, n3: lost })).at(-1)?.level, 'problem');
+  assert.equal(findingsOf(clusterOf({ n2: lost, n3: full })).at(-1)?.level, 'problem');
 });
 
 test('a node in maintenance is the last resort of a failover only if the operator insists', () => {

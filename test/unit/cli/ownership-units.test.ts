@@ -7,7 +7,9 @@ import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { ownershipFiles } from '../../../src/cli/commands/setup/ownership-units.js';
 import { serverUnit, withTrackedServer } from '../../../src/cli/commands/setup/unit-files.js';
+import { unitStopBoundMs } from '../../../src/cli/daemon/unit-stop.js';
 import { debianUnit, installedUnit, markedFiles } from '../../../src/process/systemd/installed-units.js';
+import { longestShutdownMs } from '../../../src/settings/settings.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const dataDirectory = '/usr/local/pg 100%/"data"';
@@ -47,6 +49,11 @@ test('the worker finds the unit of its own server', () => {
   });
   assert.equal(installedUnit('/usr/local/other', folder), null);
   assert.equal(markedFiles(folder).get(dataDirectory)?.length, files.size + 1);
+});
+
+test('systemd waits for a handover with the longest shutdown_timeout', () => {
+  const seconds = /^TimeoutStopSec=(\d+)s$/m.exec(files.get('pgkeeper-n2-handover.service') ?? '')?.[1];
+  assert.ok(Number(seconds) * 1000 > unitStopBoundMs(longestShutdownMs));
 });
 
 test('the worker may write to its folders below /usr, and gets no mount elsewhere', () => {

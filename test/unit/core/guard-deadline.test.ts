@@ -8,7 +8,8 @@ import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import type { Keeper, Role } from '../../../src/core/model/state.js';
 import type { Registry } from '../../../src/core/model/types.js';
-import { enterStandby } from '../../../src/core/own-server/own-server.js';
+import { decideDown, enterStandby, ingestDown } from '../../../src/core/own-server/own-server.js';
+import { enterHandover } from '../../../src/core/switchover/switchover-stop.js';
 import { settingsOfN1 } from '../../support/core-state.js';
 
 const renewedAt = 100_000;
@@ -120,6 +121,61 @@ test('a server that is proven dead may take longer than T to restart', () => {
 test('a server that is not proven dead is killed at most T after it was lost', () => {
   for (const server of ['unknown', 'stopped-clean', 'retiring', 'retire-again'] as const)
     assert.ok(endsAt(guardOrder(keeper(3, 1, down(server)))) <= renewedAt + 15_000 + marginMs, server);
+});
+
+/** Lets time pass in which the worker renews the votes of the other nodes. */
+function renewAt(k: Keeper, now: number): void {
+  k.now = now;
+  for (const link of k.links.values())
+    link.vote = link.voter === 'n1' || link.vote === null ? null : { ...link.vote, renewedAt: now };
+}
+
+function decided(k: Keeper): readonly string[] {
+  const turn = newTurn();
+  assert.ok(k.role.kind === 'down');
+  decideDown(k, turn, k.role);
+  return turn.effects.map(({ kind }) => kind);
+}
+
+test('in a switchover the guard waits for a slow shutdown, but only while the lease is renewed', () => {
+  const turn = newTurn();
+  const k = keeper(3, 0, (one) => enterHandover(one, turn, 'n2'));
+  assert.deepEqual(turn.effects, [{ kind: 'stop-server', deadlineMs: 30_000 }]);
+  renewAt(k, renewedAt + 29_000);
+  assert.ok(!decided(k).includes('retire-server'));
+  assert.equal(endsAt(guardOrder(k)), leaseEnd + 29_000 + marginMs / 2);
+  k.now = leaseEnd + 29_000;
+  assert.ok(decided(k).includes('retire-server'));
+});
+
+test('a master that was killed at shutdown_timeout has T for its crash recovery', () => {
+  const k = keeper(3, 1, (one) => enterHandover(one, newTurn(), 'n2'));
+  renewAt(k, renewedAt + 31_000);
+  assert.ok(k.role.kind === 'down');
+  ingestDown(k, newTurn(), k.role, { kind: 'server-stopped', ok: false, detail: 'late', end: null });
+  renewAt(k, renewedAt + 45_999);
+  assert.ok(!decided(k).includes('retire-server'));
+  assert.equal(endsAt(guardOrder(k)), renewedAt + 46_000 + marginMs / 2);
+  renewAt(k, renewedAt + 46_000);
+  assert.ok(decided(k).includes('retire-server'));
+});
+
+test('the T of a restart in place counts from the end of a slow shutdown, unless the lease is lost', () => {
+  const stopped = (): Keeper => {
+    const k = keeper(3, 1, down('stopped-clean'));
+    k.own.lastAlive = renewedAt + 20_000;
+    return k;
+  };
+  const k = stopped();
+  renewAt(k, renewedAt + 34_999);
+  assert.ok(!decided(k).includes('retire-server'));
+  assert.equal(endsAt(guardOrder(k)), renewedAt + 35_000 + marginMs / 2);
+  renewAt(k, renewedAt + 35_000);
+  assert.ok(decided(k).includes('retire-server'));
+  const lapsed = stopped();
+  lapsed.now = renewedAt + 20_000;
+  assert.equal(endsAt(guardOrder(lapsed)), renewedAt + 15_000 + marginMs / 2);
+  assert.ok(decided(lapsed).includes('retire-server'));
 });
 
 test('a worker that has not yet seen its server keeps the previous worker’s order', () => {

@@ -20,6 +20,7 @@ const settings: CoreSettings = {
   quorum: 'auto',
   priority: 100,
   startupGraceMs: 30_000,
+  shutdownTimeoutMs: 3000,
   fencingCommand: false,
   poolPauseMs: 5000,
   seed: 1,

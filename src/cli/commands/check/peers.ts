@@ -40,7 +40,15 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
           return {
             facts: [],
             reach: [],
-            failed: [about('problem', voter.name, 'reachability', text, mend)],
+            failed: [
+              about(
+                kind === 'too-many-connections' ? 'warning' : 'problem',
+                voter.name,
+                'reachability',
+                text,
+                mend,
+              ),
+            ],
           };
         }
       }),

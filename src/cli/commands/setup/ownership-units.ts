@@ -99,7 +99,8 @@ ExecStart=/bin/true
 RuntimeDirectory=${stem}-handover
 # A restart job stays a restart in place.
 ExecStop=-${command(['/bin/sh', '-c', script, server, ...program, 'before-stop', '-D', dataDirectory])}
-TimeoutStopSec=90s
+# The worker ends the wait earlier. This allows for the longest shutdown_timeout.
+TimeoutStopSec=660s
 SyslogIdentifier=pgkeeper
 `;
 }

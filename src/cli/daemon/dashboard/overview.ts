@@ -9,6 +9,7 @@ import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../diagnosis/c
 import { diagnose, troublesOf } from '../../diagnosis/diagnose.js';
 import { shortMend } from '../../diagnosis/finding.js';
 import type { Forecast } from '../../diagnosis/forecast/forecast.js';
+import { unknownText } from '../../diagnosis/forecast/forecast.js';
 import { senderOf } from '../../diagnosis/replica-status.js';
 import { statusFrom } from '../../diagnosis/status.js';
 import { farBehind } from '../../diagnosis/subjects/lag.js';
@@ -117,7 +118,8 @@ function takeoverOf(forecast: Forecast): Takeover {
     next: forecast.would_promote,
     why: forecast.why,
     places: forecast.places.map(({ name, place, reason }) => ({ name, place, reason: maskConninfo(reason) })),
-    blockedBy: forecast.blockers.map(({ text }) => text),
+    blockedBy:
+      forecast.unknown.length > 0 ? [unknownText(forecast)] : forecast.blockers.map(({ text }) => text),
     wayOut: forecast.way_out?.split('\n').map(maskConninfo) ?? [],
     outage: outage && {
       crashMs: outage.crash_ms + outage.fencing_command_ms,

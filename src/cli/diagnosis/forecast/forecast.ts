@@ -17,6 +17,7 @@ import {
   type NodePoll,
   type SyncMode,
   syncOf,
+  unknownVoters,
   workerStateOf,
 } from '../../cluster/cluster-poll.js';
 import { durabilityOf, lagBlockOf, syncModeOf } from '../../cluster/durability.js';
@@ -74,6 +75,8 @@ export interface Forecast {
     readonly max_failover_lag_bytes: number | null;
   };
   readonly outage: Outage | null;
+  /** The voters without a free connection, if `blockers` may exist only because they could not be polled. */
+  readonly unknown: readonly string[];
   /** The node that would rank first if no node had an obstacle. */
   readonly firstWithoutObstacles: string | null;
 }
@@ -105,6 +108,9 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
     ...remaining,
     ...(lagging === null ? [] : [{ code: 'lagging', text: lagging.text } as const]),
   ];
+  const unpolled = unknownVoters(cluster);
+  const mayHaveVotes = votes.reachable + unpolled.length >= votes.needed;
+  const unknown = mayHaveVotes && blockers.length > 0 && blockers.every(isOfAbsence) ? unpolled : [];
   const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
   const waysOut = [
     ...blocking.map(({ mend }) => mend),
@@ -128,8 +134,17 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
     votes,
     commits,
     outage: first === undefined ? null : outageOf(cluster, first, active.length),
+    unknown,
     firstWithoutObstacles: cleared.active[0]?.name ?? null,
   };
+}
+
+function isOfAbsence({ code }: Blocker): boolean {
+  return code === 'no-candidate' || code === 'no-majority' || code === 'missing-commits';
+}
+
+export function unknownText({ unknown }: Pick<Forecast, 'unknown'>): string {
+  return `whether a failover would succeed is unknown: no connection is free on ${unknown.join(', ')}`;
 }
 
 function laggingOf(

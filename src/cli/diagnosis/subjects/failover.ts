@@ -3,7 +3,7 @@ import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { answeringNodes, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { Finding, View } from '../finding.js';
 import { about, condition, findingOf, nodeFinding } from '../finding.js';
-import type { Forecast } from '../forecast/forecast.js';
+import { type Forecast, unknownText } from '../forecast/forecast.js';
 import { missingCommitsText } from '../forecast/missing-commits.js';
 import { neverPromoted } from '../forecast/never-promoted.js';
 import type { Obstacle } from '../forecast/obstacles.js';
@@ -25,7 +25,7 @@ const slowElection = condition('slow-election', 'warning', 'failover', ['explain
 
 export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): readonly Finding[] {
   const { lagging, obstacles } = forecast;
-  const never = neverPromoted(cluster);
+  const never = forecast.unknown.length > 0 ? null : neverPromoted(cluster);
   return [
     ...missingCommitFindings(cluster),
     ...obstacles.map(obstacleFinding),
@@ -83,6 +83,7 @@ function delayFindings(cluster: ClusterPoll, forecast: Forecast): readonly Findi
  */
 export function verdictFindings(forecast: Forecast, found: readonly Finding[]): readonly Finding[] {
   const { blockers, would_promote: next, master, way_out: wayOut } = forecast;
+  if (forecast.unknown.length > 0) return [about('warning', null, 'failover', unknownText(forecast))];
   if (blockers.length > 0) {
     const text = `a failover now would be blocked: ${blockers.map((one) => one.text).join('; ')}`;
     return [about('problem', null, 'failover', text, wayOut ?? 'see pgkeeper explain')];

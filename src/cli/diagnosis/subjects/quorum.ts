@@ -2,7 +2,7 @@
 
 import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { workerStateOf } from '../../cluster/cluster-poll.js';
+import { unknownVoters, workerStateOf } from '../../cluster/cluster-poll.js';
 import { mixedQuorum, votesOfMaster } from '../../cluster/quorum.js';
 import type { Finding, Level, View } from '../finding.js';
 import { about, condition, findingOf } from '../finding.js';
@@ -65,5 +65,10 @@ function leaseFindings(cluster: ClusterPoll): readonly Finding[] {
   const holds = `${master ?? 'the master'} holds ${held} of ${voters} votes`;
   if (held >= needed) return [about('ok', null, 'lease', `${holds}, ${needed} needed`)];
   if (workerStateOf(cluster, master ?? '') === null) return [];
+  const unknown = unknownVoters(cluster);
+  if (held + unknown.length >= needed) {
+    const text = `whether ${master} holds the ${needed} votes that it needs is unknown: no connection is free on ${unknown.join(', ')}`;
+    return [about('warning', null, 'lease', text)];
+  }
   return [about('problem', null, 'lease', `${holds}, and needs ${needed}`, 'see the log of its worker')];
 }

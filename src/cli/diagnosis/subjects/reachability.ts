@@ -12,15 +12,27 @@ import { hostConditionsOf } from './hosts.js';
 const unreachable = condition('unreachable', 'problem', 'reachability');
 /** All other nodes reach the server, so only this host is affected. */
 const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reachability');
+const full = condition('full', 'warning', 'reachability');
 
 export function reachabilityFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   const silent = cluster.nodes.flatMap(({ voter, poll }) =>
     poll.kind === 'silent' ? [silentFinding(cluster, voter, poll.failure, reach)] : [],
   );
-  const lost = reach.filter(({ reached, to }) => !reached && !silent.some(({ node }) => node === to));
-  if (reach.length > 0 && silent.length + lost.length === 0)
+  const found = [...silent, ...fullFindings(cluster)];
+  const lost = reach.filter(({ reached, to }) => !reached && !found.some(({ node }) => node === to));
+  if (reach.length > 0 && found.length + lost.length === 0)
     return [about('ok', null, 'reachability', 'every node can connect to every other node')];
-  return [...silent, ...lost.map(oneWayFinding)];
+  return [...found, ...lost.map(oneWayFinding)];
+}
+
+const freeConnections = "end some sessions there, and keep the clients' connections below max_connections";
+
+/** The test from node to node needs an ordinary connection. */
+function fullFindings({ nodes }: ClusterPoll): readonly Finding[] {
+  const text = 'has no free connection, so it is unknown whether the other servers reach it';
+  return nodes
+    .filter(({ poll }) => poll.kind === 'answered' && poll.isFull === true)
+    .map(({ voter }) => nodeFinding(full, voter.name, text, freeConnections));
 }
 
 function silentFinding(
@@ -29,6 +41,13 @@ function silentFinding(
   failure: Failure,
   reach: readonly Reach[],
 ): Finding {
+  if (failure.kind === 'too-many-connections')
+    return nodeFinding(
+      full,
+      name,
+      'runs, but has no free connection, so its state is unknown',
+      freeConnections,
+    );
   const asked = reach.filter(({ to }) => to === name);
   const failed = asked.filter(({ reached }) => !reached);
   const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');
