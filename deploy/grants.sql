@@ -21,6 +21,8 @@
 -- like a superuser's. It cannot terminate the sessions of superusers.
 
 \set ON_ERROR_STOP on
+-- Other roles may have created functions in this database. None of them may run with this session's rights.
+set search_path = pg_catalog, pg_temp;
 \if :{?role}
   select set_config('pg_keeper.grant_to', :'role', false) \g /dev/null
 \endif
@@ -31,12 +33,17 @@
 -- Plain SQL from here on. %1$s is the role, %2$s the schema of dblink, both quoted.
 do $do$
 declare
-  given     text    := nullif(current_setting('pg_keeper.grant_to', true), '');
-  version   integer := current_setting('server_version_num')::integer;
-  dblink    text    := (select quote_ident(n.nspname) from pg_catalog.pg_extension e
-                        join pg_catalog.pg_namespace n on n.oid = e.extnamespace where e.extname = 'dblink');
-  statement text;
+  given     pg_catalog.text;
+  version   integer;
+  dblink    pg_catalog.text;
+  statement pg_catalog.text;
 begin
+  -- This statement may be run without the lines above.
+  perform pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
+  given   := nullif(current_setting('pg_keeper.grant_to', true), '');
+  version := current_setting('server_version_num')::integer;
+  dblink  := (select quote_ident(n.nspname) from pg_extension e
+              join pg_namespace n on n.oid = e.extnamespace where e.extname = 'dblink');
   if given is null then
     raise exception 'no role was given; run: psql -v role=pgkeeper -f grants.sql';
   elsif version < 150000 then

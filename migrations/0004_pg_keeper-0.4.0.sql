@@ -2,6 +2,8 @@
 
 -- Up Migration
 
+set local search_path = pg_catalog, pg_temp;
+
 create index events_faults on pgkeeper.events (node, epoch, id)
   where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable',
     'server-back', 'server-retired');
@@ -151,7 +153,7 @@ as $$
   end
 $$;
 
-create or replace function pgkeeper.hba_guard() returns trigger
+create or replace function pgkeeper.cluster_state_forward() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
@@ -159,19 +161,79 @@ begin
   if not exists (
     select from pg_class c
     where c.oid = tg_relid and (pg_has_role(c.relowner, 'usage') or exists (
-      select from aclexplode(c.relacl) a
+      select from (select c.relacl union all select t.attacl from pg_attribute t where t.attrelid = c.oid) l (acl), aclexplode(l.acl) a
       where a.privilege_type = tg_op and case when a.grantee <> 0 then pg_has_role(a.grantee, 'usage') end))
   ) then
-    raise exception 'role "%" may not change the client rules in pgkeeper.hba', current_user
+    raise exception 'role "%" may not change the registry of pgkeeper', current_user
       using errcode = 'insufficient_privilege',
+            detail = 'That needs a grant of UPDATE on pgkeeper.cluster_state. Neither pg_write_all_data nor a grant to PUBLIC applies.',
+            hint = 'Connect as a superuser, as the owner of the table, or as the role of the workers.';
+  end if;
+  if new.epoch < old.epoch or new.version < old.version then
+    raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
+        new.epoch, new.version, old.epoch, old.version
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
+      using errcode = 'object_not_in_prerequisite_state',
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If the error persists, find the master with pgkeeper status. If this server has left its cluster permanently, '
+                   'run in this session: SET pg_keeper.edit_promoted = on.';
+  end if;
+  if new.version = old.version and new is distinct from old then
+    new.version := pgkeeper.next_version(old.version);
+  elsif new.version > old.version then
+    -- The writer has raised the version. Record that, so that this transaction does not raise it again.
+    perform pgkeeper.next_version(old.version);
+  end if;
+  new.changed_at := clock_timestamp();
+  perform pgkeeper.give_way();
+  return new;
+end
+$$;
+
+create or replace function pgkeeper.require_grant() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if not exists (
+    select from pg_class c
+    where c.oid = tg_relid and (pg_has_role(c.relowner, 'usage') or exists (
+      select from (select c.relacl union all select t.attacl from pg_attribute t where t.attrelid = c.oid) l (acl), aclexplode(l.acl) a
+      where a.privilege_type = tg_op and case when a.grantee <> 0 then pg_has_role(a.grantee, 'usage') end))
+  ) then
+    raise exception 'role "%" may not change pgkeeper.%', current_user, tg_table_name
+      using errcode = 'insufficient_privilege',
+            detail = 'Neither pg_write_all_data nor a grant to PUBLIC applies to this table.',
             hint = 'Connect as a superuser, as the owner of the table, or as the role of the workers.';
   end if;
   return null;
 end
 $$;
 
-create or replace trigger guard before insert or update or delete on pgkeeper.hba
-  for each statement execute function pgkeeper.hba_guard();
+create or replace trigger guard before insert or update or delete or truncate on pgkeeper.settings
+  for each statement execute function pgkeeper.require_grant();
+
+create or replace trigger guard_rows after insert or update or delete on pgkeeper.settings
+  for each row execute function pgkeeper.require_grant();
+
+create or replace trigger guard before insert or update or delete or truncate on pgkeeper.settings_trial
+  for each statement execute function pgkeeper.require_grant();
+
+create or replace trigger guard_rows after insert or update or delete on pgkeeper.settings_trial
+  for each row execute function pgkeeper.require_grant();
+
+create or replace trigger guard before insert or update or delete or truncate on pgkeeper.hba
+  for each statement execute function pgkeeper.require_grant();
+
+create or replace trigger guard_rows after insert or update or delete on pgkeeper.hba
+  for each row execute function pgkeeper.require_grant();
 
 create or replace view pgkeeper.history as
   select ready.at,
@@ -281,6 +343,12 @@ create or replace view pgkeeper.history as
   where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
   order by ready.epoch;
 
+alter table pgkeeper.settings enable always trigger guard, enable always trigger guard_rows;
+
+alter table pgkeeper.settings_trial enable always trigger guard, enable always trigger guard_rows;
+
+alter table pgkeeper.hba enable always trigger guard, enable always trigger guard_rows;
+
 comment on index pgkeeper.events_faults is 'Serves the view pgkeeper.history.';
 
 comment on table pgkeeper.hba is 'Lines of pg_hba.conf for every node. Change them with pgkeeper hba.';
@@ -293,11 +361,21 @@ comment on column pgkeeper.hba.set_at is 'Time of the change. It identifies the 
 
 comment on column pgkeeper.hba.set_by is 'The role that made the change.';
 
-comment on function pgkeeper.hba_guard() is 'Refuses a change of pgkeeper.hba by a role that has no grant on that table.';
+comment on function pgkeeper.require_grant() is 'Refuses a change by a role that has no grant on the table itself.';
+
+comment on trigger guard on pgkeeper.settings is 'Keeps out members of pg_write_all_data.';
+
+comment on trigger guard_rows on pgkeeper.settings is 'Keeps out their subscriptions.';
+
+comment on trigger guard on pgkeeper.settings_trial is 'Keeps out members of pg_write_all_data.';
+
+comment on trigger guard_rows on pgkeeper.settings_trial is 'Keeps out their subscriptions.';
 
 comment on trigger guard on pgkeeper.hba is 'Keeps out members of pg_write_all_data.';
 
-revoke all on function pgkeeper.hba_guard() from public;
+comment on trigger guard_rows on pgkeeper.hba is 'Keeps out their subscriptions.';
+
+revoke all on function pgkeeper.require_grant() from public;
 
 -- Roles that may use an old object of the kind may use the new one.
 do $do$
@@ -306,8 +384,8 @@ declare
 begin
   for given in
     select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
-    from (values ('table', 'pgkeeper.hba', 'pgkeeper.node_state'),
-                 ('function', 'pgkeeper.hba_guard()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+    from (values ('table', 'pgkeeper.hba', 'pgkeeper.settings'),
+                 ('function', 'pgkeeper.require_grant()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
@@ -323,7 +401,46 @@ begin
 end
 $do$;
 
+do $do$
+declare
+  in_use boolean := exists (select from pgkeeper.node_info);
+  given  record;
+begin
+  for given in
+    with schemas as (select * from pg_namespace n where n.nspname in ('pgkeeper', 'pgkeeper_migrations')),
+    objects (type, name, schema, owner, acl) as (
+      select 'n', 'schema ' || s.oid::regnamespace::text, s.oid, s.nspowner, s.nspacl from schemas s
+      union all
+      select case c.relkind when 'S' then 'S' else 'r' end,
+          case c.relkind when 'S' then 'sequence ' else 'table ' end || c.oid::regclass::text, s.oid, c.relowner, c.relacl
+        from schemas s join pg_class c on c.relnamespace = s.oid
+      union all
+      select 'f', 'function ' || p.oid::regprocedure::text, s.oid, p.proowner, p.proacl
+        from schemas s join pg_proc p on p.pronamespace = s.oid)
+    select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
+        array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
+      from objects o, aclexplode(o.acl) a
+      where a.grantee <> o.owner
+        and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
+        and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
+        and exists (
+          select from pg_default_acl d, aclexplode(d.defaclacl) x
+          where d.defaclrole in (select e.owner from objects e) and d.defaclnamespace in (0, o.schema)
+            and d.defaclobjtype::text = o.type and x.grantee = a.grantee and x.privilege_type = a.privilege_type)
+      group by a.grantee
+  loop
+    execute (select string_agg(format('revoke %s from %s cascade', r, given.grantee), '; ') from unnest(given.rights) r);
+    if in_use then
+      raise warning 'role % could change the objects of pgkeeper through default privileges; those rights are revoked', given.grantee
+        using hint = 'Review pgkeeper.settings. If that role needs the rights, grant them again.';
+    end if;
+  end loop;
+end
+$do$;
+
 -- Down Migration
+
+set local search_path = pg_catalog, pg_temp;
 
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
@@ -447,6 +564,39 @@ as $$
     regexp_replace(substring(receiver_conninfo from '(?:^| )fallback_application_name=(.*)'), ' [a-z_]+=.*$', ''))
 $$;
 
+create or replace function pgkeeper.cluster_state_forward() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if new.epoch < old.epoch or new.version < old.version then
+    raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
+        new.epoch, new.version, old.epoch, old.version
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
+      using errcode = 'object_not_in_prerequisite_state',
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If the error persists, find the master with pgkeeper status. If this server has left its cluster permanently, '
+                   'run in this session: SET pg_keeper.edit_promoted = on.';
+  end if;
+  if new.version = old.version and new is distinct from old then
+    new.version := pgkeeper.next_version(old.version);
+  elsif new.version > old.version then
+    -- The writer has raised the version. Record that, so that this transaction does not raise it again.
+    perform pgkeeper.next_version(old.version);
+  end if;
+  new.changed_at := clock_timestamp();
+  perform pgkeeper.give_way();
+  return new;
+end
+$$;
+
 create or replace view pgkeeper.history as
   select ready.at,
          ready.epoch,
@@ -541,10 +691,20 @@ create or replace view pgkeeper.history as
   where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
   order by ready.epoch;
 
+drop trigger guard_rows on pgkeeper.hba;
+
 drop trigger guard on pgkeeper.hba;
+
+drop trigger guard_rows on pgkeeper.settings_trial;
+
+drop trigger guard on pgkeeper.settings_trial;
+
+drop trigger guard_rows on pgkeeper.settings;
+
+drop trigger guard on pgkeeper.settings;
 
 drop index pgkeeper.events_faults;
 
-drop function pgkeeper.hba_guard();
+drop function pgkeeper.require_grant();
 
 drop table pgkeeper.hba;

@@ -45,6 +45,9 @@ const kinds = [
   [/^create trigger (\w+) [\s\S]*? on (pgkeeper\.\w+)/, 'trigger'],
   [/^comment on ((?:\w+) [\s\S]+?)\s+is\s/, 'comment'],
   [/^revoke [\s\S]+/, 'right'],
+  [/^alter table (pgkeeper\.\w+) enable always trigger /, 'firing'],
+  [/^set local (\w+) /, 'setting'],
+  [/^do (\$\w+\$)/, 'closing'],
   [/^select pg_catalog\.pg_extension_config_dump\('([^']+)'/, 'dumped'],
 ];
 

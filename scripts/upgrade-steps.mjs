@@ -1,6 +1,7 @@
 // Generates the statements that turn the objects of one version into those of another, in either direction.
 // New tables come first. Then functions, triggers and views are created or replaced, and obsolete objects are
-// dropped. A worker's role gets the same privileges on new objects as on old ones.
+// dropped. A worker's role gets the same privileges on new objects as on old ones. The script's DO
+// statement comes last in every upgrade, because default privileges apply to the new objects too.
 //
 // A table whose columns change needs hand-written statements. cluster_state is never touched, because a lock
 // on it would reach the standbys, which read it during an election.
@@ -14,6 +15,12 @@ const privilegesLike = {
   sequence: 'pgkeeper.events_id_seq',
   function: 'pgkeeper.next_version(bigint)',
 };
+
+/** New tables that only the writers of another table may change. */
+const writersLike = { 'pgkeeper.hba': 'pgkeeper.settings' };
+
+/** No function or operator of another role is bound to an object, or called. */
+const safePath = 'set local search_path = pg_catalog, pg_temp;';
 
 const untouchable = 'pgkeeper.cluster_state';
 
@@ -33,11 +40,17 @@ export function upgradeSteps(oldScript, newScript, byHand) {
   const reshaped = changed.filter(({ kind, shape, was }) => kind === 'function' && shape !== was.shape);
   const tables = of(fresh, 'table');
   const newlyMade = [...of(fresh, 'function'), ...reshaped];
+  // Replacing a trigger resets when it fires.
+  const firing = of([...after.values()], 'firing').filter(({ name }) =>
+    replaced.some(({ kind, table }) => kind === 'trigger' && table === name),
+  );
   return [
+    safePath,
     ...of(fresh, 'table', 'index', 'row').map(({ text }) => text),
     ...(byHand === null ? [] : [byHand.trim()]),
     ...reshaped.map(dropStatement),
     ...replaced.map(({ text }) => text.replace(/^create (function|trigger|view) /, 'create or replace $1 ')),
+    ...firing.map(({ text }) => text),
     ...of(gone, 'trigger', 'view', 'function', 'index', 'table')
       .toReversed()
       .filter(({ kind, table }) => kind !== 'index' || !gone.some(({ name }) => name === table))
@@ -46,6 +59,7 @@ export function upgradeSteps(oldScript, newScript, byHand) {
     ...inOrder.filter(({ kind }) => kind === 'comment').map(({ text }) => text),
     ...newlyMade.map(({ name }) => `revoke all on function ${name} from public;`),
     copyPrivileges(tables, of(fresh, 'view'), newlyMade),
+    ...of([...after.values()], 'closing').map(({ text }) => text),
   ].filter((step) => step !== '');
 }
 
@@ -87,7 +101,8 @@ function copyPrivileges(tables, views, functions) {
     ...tables.map(({ name, text }) => [
       'table',
       name,
-      /^ +only_row /m.test(text) ? privilegesLike['table of one row'] : privilegesLike.table,
+      writersLike[name] ??
+        (/^ +only_row /m.test(text) ? privilegesLike['table of one row'] : privilegesLike.table),
     ]),
     ...tables.flatMap(sequencesOf).map((name) => ['sequence', name, privilegesLike.sequence]),
     ...views.map(({ name }) => ['table', name, privilegesLike.view]),

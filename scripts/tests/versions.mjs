@@ -29,6 +29,7 @@ const versionFiles = [
   'servers/registry-rights',
   'servers/registry-settings',
   'servers/registry-upgrade',
+  'servers/registry-writers',
   'servers/resignation',
   'servers/schema-drift',
   'servers/vote-sessions',

@@ -5,12 +5,25 @@
 -- A promoted server refuses an operator's changes until its new epoch is written, whoever promoted it. It may
 -- lack versions that other nodes have. Its own versions would hide that, and could bring back former voters.
 -- This does not apply to a registry that has no master or belongs to another cluster.
+-- The writer needs a grant on the table itself, as in require_grant. That also protects every table whose changes
+-- are copied here. They have no trigger for it, because creating one would block the workers during an upgrade.
 
 create function pgkeeper.cluster_state_forward() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+  if not exists (
+    select from pg_class c
+    where c.oid = tg_relid and (pg_has_role(c.relowner, 'usage') or exists (
+      select from (select c.relacl union all select t.attacl from pg_attribute t where t.attrelid = c.oid) l (acl), aclexplode(l.acl) a
+      where a.privilege_type = tg_op and case when a.grantee <> 0 then pg_has_role(a.grantee, 'usage') end))
+  ) then
+    raise exception 'role "%" may not change the registry of pgkeeper', current_user
+      using errcode = 'insufficient_privilege',
+            detail = 'That needs a grant of UPDATE on pgkeeper.cluster_state. Neither pg_write_all_data nor a grant to PUBLIC applies.',
+            hint = 'Connect as a superuser, as the owner of the table, or as the role of the workers.';
+  end if;
   if new.epoch < old.epoch or new.version < old.version then
     raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
         new.epoch, new.version, old.epoch, old.version

@@ -53,7 +53,11 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
     }
     if (installed.kind === 'foreign')
       return refused(installed.detail, 'rename or drop that schema, or use another database');
-    if (installed.kind === 'missing') await dropBook(client);
+    if (installed.kind === 'missing') {
+      await dropBook(client);
+      // The migrations run without the schema public on their search_path, because other roles may write to it.
+      await client.query('create extension if not exists dblink schema public');
+    }
     if (installed.kind === 'migration' && !(await hasBook(client))) {
       return refused(
         `the objects exist, but the record of their migrations (schema ${bookSchema}) is missing`,
@@ -114,8 +118,8 @@ async function onMaster(
   try {
     await (options.connecting?.(() => client.connect()) ?? client.connect());
     await client.query(sessionSettingsSql(major()));
-    // Ignore the role's search_path, bound every statement, and do not wait for standbys, which may be down.
-    await client.query(`set search_path = public; set synchronous_commit = local; set check_function_bodies = off;
+    // Bound every statement, and do not wait for standbys, which may be down.
+    await client.query(`set synchronous_commit = local; set check_function_bodies = off;
       set statement_timeout = ${milliseconds(options.statementTimeoutMs ?? 60_000)}`);
     const { rows } = await client.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
     if (rows[0]?.standby !== false) {

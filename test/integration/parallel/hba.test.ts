@@ -152,7 +152,7 @@ describe('pgkeeper hba', { concurrency: false }, () => {
       'delete from pgkeeper.hba',
       "insert into pgkeeper.hba values ('trial', '', now(), '')",
     ])
-      await assert.rejects(server.query(sql, [], 'loader'), /role "loader" may not change the client rules/);
+      await assert.rejects(server.query(sql, [], 'loader'), /role "loader" may not change pgkeeper\.hba/);
   });
 
   step('a worker restores an edited block, and reports a line above it', async () => {

@@ -9,6 +9,7 @@ import { pollMoveFacts, searchBoundsMs } from '../../cluster/move-facts.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import type { ServerContext } from '../../cluster/server-facts.js';
 import { conninfoReaders, factsOf, type ServerFacts } from '../../cluster/server-facts.js';
+import { pollWriters } from '../../cluster/writers.js';
 import { connect, type Session } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { diagnose, findingsFor } from '../../diagnosis/diagnose.js';
@@ -17,6 +18,7 @@ import { ownWorkerFindings } from '../../diagnosis/prerequisites/agreement.js';
 import { conninfoFindings } from '../../diagnosis/prerequisites/conninfos.js';
 import { roleFindings } from '../../diagnosis/prerequisites/role.js';
 import { findingsOfServer } from '../../diagnosis/prerequisites/server.js';
+import { writerFindings } from '../../diagnosis/prerequisites/writers.js';
 import { verdictFindings } from '../../diagnosis/subjects/failover.js';
 import { leftSlotFindings } from '../../diagnosis/subjects/frozen-slots.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
@@ -115,6 +117,7 @@ async function serverFindings(
       ? []
       : leftSlotFindings(local.name, await tryLogicalPoll(session.client), masterSlots)),
     ...conninfoFindings(nodes, await conninfoReaders(session.client)),
+    ...writerFindings(nodes, await pollWriters(session.client, local.versionNum)),
   ];
 }
 

@@ -3,6 +3,7 @@ import type pg from 'pg';
 import { ownUseSql, type ServerUse } from '../../../postgres/registry/cluster-settings.js';
 import { type InstalledSchema, installedSchema } from '../../../postgres/registry/schema-version.js';
 import { neededOn } from '../../../settings/cluster/needs.js';
+import { refused } from '../../terminal/exit-codes.js';
 import type { SettingValues } from './options.js';
 import { workerRole } from './password.js';
 import { betterDefaults } from './server-settings.js';
@@ -41,12 +42,25 @@ const factsSql = `select pg_is_in_recovery() as "isStandby",
 
 export async function readMasterFacts(client: pg.Client): Promise<MasterFacts> {
   const { rows } = await client.query<Omit<MasterFacts, 'schema' | 'nodes'>>(factsSql, [workerRole]);
+  await refuseOrdinaryOwner(client);
   const schema = await installedSchema(
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
   );
   const hasRegistry = schema.kind === 'extension' || schema.kind === 'migration';
   const nodes = hasRegistry ? (await client.query('select name, conninfo from pgkeeper.node_info')).rows : [];
   return { ...(rows[0] as MasterFacts), schema, nodes };
+}
+
+/** The owner of a database can create that schema. This superuser's session would then run its functions. */
+async function refuseOrdinaryOwner(client: pg.Client): Promise<void> {
+  const { rows } = await client.query<{ owner: string }>(
+    `select r.rolname as owner from pg_namespace n join pg_roles r on r.oid = n.nspowner
+     where n.nspname = 'pgkeeper' and not r.rolsuper`,
+  );
+  if (rows[0] !== undefined)
+    throw refused(`the schema pgkeeper belongs to the role ${rows[0].owner}, which is not a superuser`, [
+      'That role could run programs on every node. Drop or rename the schema, or give another database with -d.',
+    ]);
 }
 
 export interface LackingSettings {
