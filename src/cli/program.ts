@@ -4,6 +4,7 @@
  */
 
 import { Command, Option } from 'commander';
+import { useRightsOfUsers } from '../process/files/user-rights.js';
 import { addConnectionOptions, addWaitOptions } from './connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
@@ -19,7 +20,10 @@ export function createProgram(finish: Finish): Command {
   const program = new Command('pgkeeper')
     .description('Automatic failover for PostgreSQL streaming replication')
     .version(programVersion(), '-V, --version', 'show the version')
-    .exitOverride();
+    .exitOverride()
+    .hook('preAction', (_, command) => {
+      if (!['worker', 'guard', 'demo'].includes(command.name())) useRightsOfUsers();
+    });
   configureHelp(program);
   addCommands(program, finish);
   return program;

@@ -3,18 +3,19 @@
  * and empty signal files.
  */
 
-import { closeSync, existsSync, fchownSync, openSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, constants, existsSync, fchownSync, openSync, statSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseLine } from './configuration-file.js';
 import { replaceFile } from './files/durable.js';
+import { readUsersFile } from './files/user-rights.js';
 import { bytesOfText, textOfBytes } from './raw-text.js';
 import { runProgram } from './run-command.js';
 
 /** Sets or removes (null) settings in a file like postgresql.auto.conf, which is replaced atomically. */
 export function changeConfiguration(path: string, changes: Readonly<Record<string, string | null>>): void {
-  const before = existsSync(path) ? textOfBytes(readFileSync(path)) : '';
+  const before = existsSync(path) ? textOfBytes(readUsersFile(path)) : '';
   const kept = before.split('\n').filter((raw) => {
     const found = parseLine(raw);
     return raw !== '' && !(found && Object.hasOwn(changes, found.name));
@@ -32,7 +33,9 @@ export function settingLine(name: string, value: string): string {
 /** Creates an empty file, if missing, with the owner of its folder. Does not wait for an fsync. */
 export function createFile(path: string): void {
   const owner = statSync(dirname(path));
-  const file = openSync(path, 'a', 0o600);
+  // An existing entry may be a link, which root must not follow.
+  if (existsSync(path)) return;
+  const file = openSync(path, constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW, 0o600);
   try {
     if (process.getuid?.() === 0) fchownSync(file, owner.uid, owner.gid);
   } finally {

@@ -3,8 +3,10 @@
  * for the file given with --config, and for a server's files while it is down. Values are not interpreted
  * here.
  */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+
+import { readdirSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
+import { readUsersFile, withRightsAt } from './files/user-rights.js';
 import { bytesOfText, textOfBytes } from './raw-text.js';
 
 export interface FileEntry {
@@ -71,14 +73,19 @@ export function readConfigurationFile(path: string): FileContents {
   read(path, 0, false);
   return { entries, problems };
 
+  /** The owner of a file chooses what it includes. */
   function read(file: string, depth: number, mayBeMissing: boolean): void {
+    withRightsAt(file, () => readWithIncludes(file, depth, mayBeMissing));
+  }
+
+  function readWithIncludes(file: string, depth: number, mayBeMissing: boolean): void {
     if (depth > deepestInclude) {
       problems.push(`${file}: included too deep`);
       return;
     }
     let text: string;
     try {
-      text = textOfBytes(readFileSync(bytesOfText(file))).replace(/^\ufeff/, '');
+      text = textOfBytes(readUsersFile(file)).replace(/^\ufeff/, '');
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code ?? String(error);
       if (!(mayBeMissing && ['ENOENT', 'ENOTDIR'].includes(code)))

@@ -2,12 +2,14 @@
  * Reads from a stopped server's files where its configuration is, and which port and socket it will use. A
  * running server is queried instead (settings/server-source.ts).
  */
+
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { formatConninfo, keywordOf, withKeywords } from '../core/formats/conninfo.js';
 import { defaultSocketFolder } from '../postgres/client/node-address.js';
 import { parseInteger, parseList } from '../text/setting-values.js';
 import { type FileContents, lastValue, readConfigurationFile } from './configuration-file.js';
+import { withRightsAt } from './files/user-rights.js';
 import { textOf } from './text-of.js';
 
 export interface DataDirectory {
@@ -23,6 +25,10 @@ export interface DataDirectory {
  * elsewhere: postmaster.opts, the command line of the last start, says where.
  */
 export function readDataDirectory(given: string): DataDirectory | string {
+  return withRightsAt(given, () => directoryIn(given));
+}
+
+function directoryIn(given: string): DataDirectory | string {
   const inside = join(given, 'postgresql.conf');
   if (existsSync(join(given, 'PG_VERSION'))) return withFiles(given, configFileOf(given) ?? inside);
   const named = dataPlaceOf(given);

@@ -1,7 +1,8 @@
 /** Finds PostgreSQL's server programs on this host, in a given folder or in the system's usual places. */
-import { execFileSync, spawnSync } from 'node:child_process';
+
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { askProgram } from './ask-program.js';
 import { ownerOfServers } from './default-owner.js';
 
 export interface PostgresInstallation {
@@ -11,6 +12,8 @@ export interface PostgresInstallation {
   readonly version: string;
 }
 
+const answerBoundMs = 60_000;
+
 export const oldestMajor = 14;
 export const newestMajor = 18;
 
@@ -19,7 +22,8 @@ export function installationIn(binDirectory: string): PostgresInstallation | str
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
     if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
   }
-  const text = execFileSync(join(binDirectory, 'postgres'), ['--version'], { encoding: 'utf8' });
+  const text = askProgram(join(binDirectory, 'postgres'), ['--version'], answerBoundMs);
+  if (text === null) return whyOutOfReach(binDirectory) ?? `${binDirectory}/postgres --version fails`;
   const version = /\)\s+(\S+)/.exec(text)?.[1] ?? '';
   const major = Number.parseInt(version, 10);
   if (!(major >= oldestMajor && major <= newestMajor))
@@ -62,11 +66,9 @@ export function systemInstallations(): readonly PostgresInstallation[] {
 export function whyOutOfReach(binDirectory: string): string | null {
   const owner = ownerOfServers();
   if (owner === null) return null;
-  const { name, uid, gid } = owner;
-  const { status } = spawnSync(join(binDirectory, 'postgres'), ['--version'], { uid, gid, cwd: '/' });
-  if (status === 0) return null;
+  if (askProgram(join(binDirectory, 'postgres'), ['--version'], answerBoundMs, owner) !== null) return null;
   return (
-    `PostgreSQL refuses to run as root, and the user "${name}" cannot run the programs in ${binDirectory}: ` +
+    `PostgreSQL refuses to run as root, and the user "${owner.name}" cannot run the programs in ${binDirectory}: ` +
     "install the system's PostgreSQL (Debian: apt-get install postgresql), move this folder to a place that all users can read, such as /opt, or do not run this as root"
   );
 }
@@ -83,6 +85,9 @@ export function findPostgres(given: string | null, flag = '--bin'): PostgresInst
 function firstInstallation(flag: string): PostgresInstallation | string {
   return (
     systemInstallations()[0] ??
+    systemFolders()
+      .filter((folder) => existsSync(join(folder, 'initdb')))
+      .map(installationIn)[0] ??
     `no PostgreSQL ${oldestMajor} to ${newestMajor} found: install one (Debian: apt-get install postgresql), ` +
       `or give the folder of its initdb with ${flag}`
   );

@@ -1,9 +1,10 @@
 /** The commit gate's library on this host, and its entry in shared_preload_libraries. */
-import { spawnSync } from 'node:child_process';
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Note } from '../core/model/reasons.js';
 import { parseList } from '../text/setting-values.js';
+import { askProgram } from './ask-program.js';
 import { changeConfiguration } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 
@@ -34,11 +35,8 @@ export function withoutGate(list: string): string {
 function libraryFolder(binDirectory: string): string | undefined {
   const hasPlpgsql = (folder: string): boolean => existsSync(join(folder, 'plpgsql.so'));
   const usual = ['lib', 'lib/postgresql', 'lib64/pgsql'].map((one) => join(binDirectory, '..', one));
-  const asked = spawnSync(join(binDirectory, 'pg_config'), ['--pkglibdir'], {
-    encoding: 'utf8',
-    timeout: 1000,
-  });
-  return [...(asked.status === 0 ? [asked.stdout.trim()] : []), ...usual].find(hasPlpgsql);
+  const asked = askProgram(join(binDirectory, 'pg_config'), ['--pkglibdir'], 1000);
+  return [...(asked === null ? [] : [asked.trim()]), ...usual].find(hasPlpgsql);
 }
 
 /**

@@ -7,12 +7,14 @@
 import { addressOf } from '../core/detection/suspicion.js';
 import { maskConninfo } from '../core/formats/conninfo.js';
 import type { Emit, HookCall, Hooks } from '../ports.js';
-import { describeFailure, runShell } from './run-command.js';
+import { describeFailure, runnerFor, runShell } from './run-command.js';
 
 export interface HookContext {
   readonly nodeName: string;
   readonly deadlineMs: () => number;
   readonly dataDirectory: () => string;
+  /** As in runnerFor. */
+  readonly callersCommands?: () => readonly string[] | undefined;
   /** A node's registered conninfo, for its host and port. Null while unknown. */
   readonly conninfoOf: (node: string) => string | null;
   /** Called once for each command that ran. */
@@ -68,7 +70,8 @@ export async function runHook(command: string, run: HookRun, context: HookContex
     ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
     ...run.environment,
   };
-  const result = await runShell(fillPlaceholders(command, values), { deadlineMs, environment });
+  const runner = runnerFor(command, context.dataDirectory(), context.callersCommands?.());
+  const result = await runShell(fillPlaceholders(command, values), { deadlineMs, environment, ...runner });
   const detail = result.ok ? result.output : describeFailure(`${run.hook}_command`, result, deadlineMs);
   const tookMs = Math.round(performance.now() - started);
   const outcome = { hook: run.hook, event: run.event, ok: result.ok, detail: maskConninfo(detail), tookMs };

@@ -4,7 +4,6 @@
  * the file. Only its owner may read it, because it holds passwords, as the registry does.
  */
 
-import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { replicationConninfo } from '../core/detection/replication-host.js';
 import type { Voter } from '../core/model/types.js';
@@ -53,7 +52,6 @@ export function rememberNodes(
     if (isKept === false) forgetBoot(dataDirectory);
     if (nodes.length === 0 || textOf(pathOf(dataDirectory)) === text) return;
     replaceFile(pathOf(dataDirectory), text);
-    chmodSync(pathOf(dataDirectory), 0o600);
   } catch {
     // The disk is full or the data are being replaced. The next change tries again.
   }

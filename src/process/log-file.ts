@@ -2,7 +2,7 @@
  * The file to which a server's stderr goes, as set by `pg_ctl -l` or pg_ctlcluster. PostgreSQL does not
  * record it, so the worker reads it from /proc while the server runs and keeps it for the next start.
  */
-import { readFile, readlink, realpath, rename, stat, writeFile } from 'node:fs/promises';
+import { readFile, readlink, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { giveToOwner } from './copy/side-folder.js';
 import { runProgram } from './run-command.js';
@@ -54,7 +54,9 @@ export async function learnLogFile(dataDirectory: string): Promise<void> {
   if (logFile === null || basename(logFile) === fallbackName) return;
   const record: Remembered = { dataDirectory: resolve(dataDirectory), logFile, postmaster };
   const temporary = `${recordOf(dataDirectory)}.pgkeeper`;
-  await writeFile(temporary, `${JSON.stringify(record)}\n`, { mode: 0o600 });
+  // An existing entry may be a link, which root must not follow.
+  await rm(temporary, { force: true });
+  await writeFile(temporary, `${JSON.stringify(record)}\n`, { mode: 0o600, flag: 'wx' });
   await giveToOwner(dataDirectory, temporary);
   await rename(temporary, recordOf(dataDirectory));
 }

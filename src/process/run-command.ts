@@ -2,9 +2,14 @@
  * Runs a program or a shell command with a deadline and captured output. As root it runs as the owner of the
  * data directory, since PostgreSQL's programs refuse root.
  */
+
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { messageOf } from '../text/error-text.js';
+import { ownerOfServers } from './default-owner.js';
+import type { Ids } from './files/access.js';
+import { routeOf } from './files/route.js';
+import { idsOf } from './files/user-rights.js';
 import { shellCommandOf } from './raw-text.js';
 
 export interface CommandResult {
@@ -35,8 +40,24 @@ const keptOutput = 4000;
 
 function identityOf(path: string | undefined): { uid?: number; gid?: number } {
   if (path === undefined || process.getuid?.() !== 0) return {};
-  const { uid, gid } = statSync(path);
-  return uid === 0 ? {} : { uid, gid };
+  const { uid, gid } = ownerOf(path);
+  if (uid !== 0) return { uid, gid };
+  // Another user may have replaced the folder by a link to one of root's.
+  const chooser = routeOf(path).uid;
+  return chooser === null ? {} : idsOf(chooser);
+}
+
+const knownOwners = new Map<string, Ids>();
+
+/** A hook must also run when the disk of the data directory is lost. */
+function ownerOf(path: string): Ids {
+  try {
+    const { uid, gid } = statSync(path);
+    knownOwners.set(path, { uid, gid });
+    return { uid, gid };
+  } catch {
+    return knownOwners.get(path) ?? ownerOfServers() ?? idsOf(65_534);
+  }
 }
 
 const setpriv = '/usr/bin/setpriv';
@@ -168,6 +189,18 @@ export function runProgram(
 
 export function runShell(command: string, options: CommandOptions): Promise<CommandResult> {
   return runProgram('/bin/sh', ['-c', shellCommandOf(command)], options);
+}
+
+/**
+ * The options for a shell command from the settings. Whoever can change the server's settings is not root, so root
+ * runs such a command as the server's owner. `callersCommands` come from this process's flags, environment or file.
+ */
+export function runnerFor(
+  command: string,
+  dataDirectory: string,
+  callersCommands: readonly string[] = [],
+): Pick<CommandOptions, 'asOwnerOf'> {
+  return process.getuid?.() !== 0 || callersCommands.includes(command) ? {} : { asOwnerOf: dataDirectory };
 }
 
 function endGroup(pid: number | undefined): void {

@@ -31,7 +31,7 @@ import { dropMissingGate } from './gate-library.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
 import { endAllProcesses, endLogicalWalSenders, endWalReceiver, serverProcesses } from './processes.js';
-import { type CommandResult, describeFailure, runProgram, runShell } from './run-command.js';
+import { type CommandResult, describeFailure, runnerFor, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
 import {
@@ -59,6 +59,8 @@ export interface ServerControlOptions {
   /** The operator's shell commands. Without them, the server is started in its unit, or else by pg_ctl. */
   readonly startCommand: () => string;
   readonly stopCommand: () => string;
+  /** As in runnerFor. */
+  readonly callersCommands?: () => readonly string[] | undefined;
   /** The worker's view of the server's unit. The default suits an operator's command. */
   readonly unit?: ServerUnit;
   /** clone_command, and the node name for its placeholder. */
@@ -389,7 +391,11 @@ class LocalServerControl implements ServerControl {
     };
     return command === ''
       ? runProgram(this.#program(program), args, options)
-      : runShell(command, { deadlineMs, environment: options.environment });
+      : runShell(command, {
+          deadlineMs,
+          environment: options.environment,
+          ...runnerFor(command, this.#data, this.#options.callersCommands?.()),
+        });
   }
 
   #program(name: string): string {

@@ -1,10 +1,10 @@
 /** Reads files that may be missing or unreadable. */
-import { readFileSync } from 'node:fs';
+import { readUsersFile } from './files/user-rights.js';
 
 /** Returns '' if the file cannot be read. */
 export function textOf(path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readUsersFile(path).toString('utf8');
   } catch {
     return '';
   }

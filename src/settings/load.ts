@@ -2,6 +2,7 @@
  * Collects the settings from all sources. Later ones win: defaults, the --config file, the server's files,
  * the environment, flags. If the server is down and its data directory is known, its files are read directly.
  */
+
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { keywordOf, parseConninfo } from '../core/formats/conninfo.js';
@@ -15,6 +16,8 @@ import {
   localConninfo,
   readDataDirectory,
 } from '../process/data-directory.js';
+import { whyUnsafeForRoot } from '../process/files/foreign-links.js';
+import { routeOf } from '../process/files/route.js';
 import { workerRuns } from '../process/single-worker.js';
 import { judge } from './check.js';
 import { misspeltLines, misspeltVariables } from './misspellings.js';
@@ -98,7 +101,8 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
     ...otherServer(known, server.dataDirectory),
   ];
   return {
-    settings: problems.length === 0 ? judged.settings : null,
+    settings:
+      problems.length === 0 && judged.settings !== null ? withCallersCommands(judged.settings, values) : null,
     values: judged.values,
     problems: [...problems, ...judged.problems],
     notes: [...file.notes, ...server.contents.unknown, ...misspeltVariables(request.env)],
@@ -108,8 +112,20 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   };
 }
 
+function withCallersCommands(settings: Settings, values: ReadonlyMap<SettingName, SettingEntry>): Settings {
+  const isCallers = ({ source }: SettingEntry): boolean =>
+    source.kind === 'flag' ||
+    source.kind === 'environment' ||
+    (source.kind === 'file' && routeOf(source.path).uid === null);
+  const callersCommands = [...values.values()]
+    .filter((entry) => entry.name.endsWith('_command') && isCallers(entry))
+    .map(({ text }) => text);
+  return callersCommands.length === 0 ? settings : { ...settings, callersCommands };
+}
+
 /** Cleans up after a killed copy or rewind, unless a worker is running on the data directory. */
 async function settle(dataDirectory: string): Promise<void> {
+  if (whyUnsafeForRoot(dataDirectory) !== null) return;
   if (existsSync(dirname(dataDirectory)) && !(await workerRuns(dataDirectory)))
     await settleDataDirectory(dataDirectory);
 }

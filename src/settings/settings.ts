@@ -293,6 +293,8 @@ export interface Settings
   readonly http: HttpSettings | null;
   /** How the worker reaches the local server. May hold a password. */
   readonly ownConninfo: string;
+  /** The shell commands that the caller has chosen, and not the server. Root runs only these as root. */
+  readonly callersCommands?: readonly string[];
 }
 
 export interface HttpSettings extends ListenAddress {

@@ -2,7 +2,7 @@
  * A real PgBouncer on loopback in transaction pooling mode, and clients that write through it continuously.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -35,7 +35,10 @@ export class TestPgBouncer {
   }
 
   static async create(): Promise<TestPgBouncer> {
-    return new TestPgBouncer(makeTestFolder(), await freePort(host));
+    const folder = makeTestFolder();
+    // The hook runs as the server's user, who may have no access to this clone.
+    copyFileSync(followScript, join(folder, 'follow.sh'));
+    return new TestPgBouncer(folder, await freePort(host));
   }
 
   get masterFile(): string {
@@ -43,7 +46,7 @@ export class TestPgBouncer {
   }
 
   get afterCommand(): string {
-    return `PGBOUNCER_PIDFILE=${join(this.folder, 'pid')} ${followScript} %h %p ${this.masterFile}`;
+    return `PGBOUNCER_PIDFILE=${join(this.folder, 'pid')} ${join(this.folder, 'follow.sh')} %h %p ${this.masterFile}`;
   }
 
   get console(): string {

@@ -3,6 +3,7 @@
  * lost power then starts as a standby, until its worker has found out who is master. Otherwise it could
  * accept writes beside its successor.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { holdNames } from '../../core/model/types.js';

@@ -38,6 +38,7 @@ export function hostOf(settings: () => Settings, onNote: (note: Note) => void): 
     binDirectory: () => settings().binDirectory,
     startCommand: () => settings().startCommand,
     stopCommand: () => settings().stopCommand,
+    callersCommands: () => settings().callersCommands,
     cloneCommand: () => ({ text: settings().cloneCommand, nodeName }),
     lostWalLimitBytes: () => settings().lostWalLimitBytes,
     onNote,

@@ -324,6 +324,7 @@ class Daemon {
       nodeName: this.#settings.nodeName,
       deadlineMs: () => this.#settings.commandTimeoutMs,
       dataDirectory: () => this.#settings.dataDirectory ?? '',
+      callersCommands: () => this.#settings.callersCommands,
       conninfoOf: (node) => this.#worker.conninfoOf(node),
       log: (outcome) => {
         const result = `${outcome.ok ? 'succeeded' : 'failed'} after ${outcome.tookMs} ms`;

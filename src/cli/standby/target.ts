@@ -11,6 +11,8 @@ import { canReplace } from '../../process/copy/base-copy.js';
 import { lackOfRoom } from '../../process/copy/room.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
 import { dataDirectoryNamedIn, readDataDirectory } from '../../process/data-directory.js';
+import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
+import { routeOf } from '../../process/files/route.js';
 import { installationIn, systemInstallations } from '../../process/find-postgres.js';
 import { serverProcesses } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
@@ -34,6 +36,7 @@ const debianFolder = '/etc/postgresql';
 
 export function cloneTarget(given: string): CloneTarget {
   const { dataDirectory, configFile } = placesOf(resolve(given));
+  refuseForeignPlace(resolve(given), dataDirectory);
   if (finishSwap(dataDirectory))
     say(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
   const isEmpty = contentsOf(dataDirectory).length === 0;
@@ -46,6 +49,18 @@ export function cloneTarget(given: string): CloneTarget {
     isEmpty,
     systemIdentifier: identifierOf(dataDirectory),
   };
+}
+
+/** The owner of a configuration folder chooses data_directory, so for root that must be a place of the same user. */
+function refuseForeignPlace(given: string, dataDirectory: string): void {
+  const unsafe = whyUnsafeForRoot(dataDirectory);
+  if (unsafe !== null) throw refused(unsafe);
+  const { uid } = routeOf(join(given, 'postgresql.conf'));
+  if (process.geteuid?.() !== 0 || given === dataDirectory || uid === null) return;
+  if (routeOf(dataDirectory).endUid !== uid)
+    throw refused(`${given} names the data directory ${dataDirectory}, which is a place of another user`, [
+      `If that is right, make it first: install -d -o ${userNameOf(uid)} -m 700 ${dataDirectory}`,
+    ]);
 }
 
 function placesOf(given: string): Pick<CloneTarget, 'dataDirectory' | 'configFile'> {

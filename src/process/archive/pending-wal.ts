@@ -70,7 +70,10 @@ export async function restoreReadyFiles(dataDirectory: string): Promise<void> {
 }
 
 async function touch(dataDirectory: string, path: string): Promise<void> {
-  await writeFile(path, '', { mode: 0o600 });
+  await writeFile(path, '', {
+    mode: 0o600,
+    flag: constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW,
+  });
   await giveToOwner(dataDirectory, path);
 }
 

@@ -10,7 +10,6 @@ import {
   lchownSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   readlinkSync,
   realpathSync,
   renameSync,
@@ -22,6 +21,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { authenticationFilesHere } from '../authentication-files.js';
 import { readDataDirectory } from '../data-directory.js';
 import { replaceFile } from '../files/durable.js';
+import { readUsersFile } from '../files/user-rights.js';
 import { endAllProcesses } from '../processes.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
@@ -65,7 +65,7 @@ export function saveConfiguration(dataDirectory: string): KeptFiles {
 /** Null where there is no regular file, or no right to read it. */
 function contentOf(path: string): Buffer | null {
   try {
-    return statSync(path).isFile() ? readFileSync(path) : null;
+    return statSync(path).isFile() ? readUsersFile(path) : null;
   } catch (error) {
     if (['ENOENT', 'ENOTDIR', 'EACCES', 'ELOOP'].includes((error as NodeJS.ErrnoException).code ?? ''))
       return null;
@@ -226,7 +226,7 @@ function filesAside(aside: string, folder = ''): KeptFiles {
       const name = join(folder, entry.name);
       if (entry.isDirectory()) return [...filesAside(aside, name)];
       if (entry.isSymbolicLink()) return [[name, { linkTo: readlinkSync(join(aside, name)) }]];
-      return name === 'complete' ? [] : [[name, readFileSync(join(aside, name))]];
+      return name === 'complete' ? [] : [[name, readUsersFile(join(aside, name))]];
     }),
   );
 }

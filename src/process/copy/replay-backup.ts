@@ -8,7 +8,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { chownSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -19,6 +19,7 @@ import { KeptSession } from '../../postgres/client/kept-session.js';
 import { bytesAt } from '../bytes-at.js';
 import { settingLine } from '../configuration-change.js';
 import { replaceFile } from '../files/durable.js';
+import { readUsersFile } from '../files/user-rights.js';
 import { serverProcesses } from '../processes.js';
 import { type CommandResult, runProgram } from '../run-command.js';
 import { withProgramAccess } from '../secrets.js';
@@ -48,7 +49,7 @@ const backupStartAt = 152;
 export async function replayBackup(folder: string, replay: Replay): Promise<void> {
   const home = mkdtempSync(join(tmpdir(), 'pgkeeper-replay-'));
   const autoConf = join(folder, 'postgresql.auto.conf');
-  const saved = existsSync(autoConf) ? readFileSync(autoConf) : '';
+  const saved = existsSync(autoConf) ? readUsersFile(autoConf) : '';
   const name = `pgkeeper_copy_${randomBytes(6).toString('hex')}`;
   try {
     const { uid, gid } = statSync(folder);

@@ -7,8 +7,8 @@
  */
 
 import {
-  chownSync,
   existsSync,
+  lchownSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -63,7 +63,7 @@ export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
     if (mayLieBeside(dataDirectory)) return;
     // In a folder owned by root, the server's user can then empty the marker, though not remove it.
     const { uid, gid } = statSync(dataDirectory);
-    chownSync(beside, uid, gid);
+    lchownSync(beside, uid, gid);
   } catch {
     replaceFile(inside, text);
   }

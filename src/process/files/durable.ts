@@ -4,6 +4,7 @@
  *
  * These functions block while the disk hangs. Code that runs beside a live master uses durable-async.ts.
  */
+
 import {
   closeSync,
   constants,
@@ -22,12 +23,17 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Access, fileBehind, hasCode, type Ids, mayKeepOwner, temporaryFor } from './access.js';
+import { withOwnRights, withRightsAt } from './user-rights.js';
 
 /**
  * Writes a file of pgkeeper's own. By default it gets mode 0600 and the owner of its folder. A symbolic link
  * at `path` is replaced, not followed.
  */
 export function replaceFile(path: string, content: string | Uint8Array, given: Partial<Access> = {}): void {
+  withRightsAt(dirname(path), () => replace(path, content, given));
+}
+
+function replace(path: string, content: string | Uint8Array, given: Partial<Access>): void {
   const folder = statSync(dirname(path));
   const access = { uid: given.uid ?? folder.uid, gid: given.gid ?? folder.gid, mode: given.mode ?? 0o600 };
   const temporary = temporaryFor(path);
@@ -87,8 +93,10 @@ export function flush(path: string): void {
 
 function write(path: string, flags: string | number, content: string | Uint8Array, access: Access): void {
   withFile(path, flags, (file) => {
-    if (mayKeepOwner(access)) fchownSync(file, access.uid, access.gid);
-    fchmodSync(file, access.mode & 0o777);
+    withOwnRights(() => {
+      if (mayKeepOwner(access)) fchownSync(file, access.uid, access.gid);
+      fchmodSync(file, access.mode & 0o777);
+    });
     writeFileSync(file, content);
     ftruncateSync(file, Buffer.byteLength(content));
     fsyncSync(file);

@@ -1,11 +1,11 @@
 /** Turns the settings of `pgkeeper set` into plain lines of postgresql.conf, for a node that leaves pgkeeper. */
 
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { removeEntryAsync, rewriteFileAsync } from '../../process/files/durable-async.js';
+import { readUsersFile } from '../../process/files/user-rights.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { reportFileName } from './report.js';
 import { isIncludeLine, parseSetFile, setFileOf, textIfThere } from './set-file.js';
@@ -18,7 +18,7 @@ export async function keepAsPlainSettings({
   path,
   configFile,
 }: Pick<DataDirectory, 'path' | 'configFile'>): Promise<void> {
-  const lines = textOfBytes(await readFile(configFile)).split('\n');
+  const lines = textOfBytes(readUsersFile(configFile)).split('\n');
   const last = lines.findLastIndex((raw) => isIncludeLine(parseLine(raw)));
   if (last >= 0) {
     const values = parseSetFile(await textIfThere(setFileOf(configFile))).flatMap(({ name, value }) =>

@@ -1,16 +1,32 @@
 /** The commands of the README as root, without a role, on a host that `init` has set up. */
 import assert from 'node:assert/strict';
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import {
+  chmodSync,
+  existsSync,
+  lchownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { succeedsAs } from '../../../src/cli/commands/setup/owner.js';
+import { changeConfiguration, createFile } from '../../../src/process/configuration-change.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
+import { runHook } from '../../../src/process/hook.js';
+import { loadSettings } from '../../../src/settings/load.js';
+import type { SettingEntry } from '../../../src/settings/sources.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
-import { SetupHost, setupFolder } from '../../support/setup-host.js';
+import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
 
 const owner = ownerOfServers();
+const secret = "pg_keeper.keepalive_time = 'hunter2'\n";
 const skip =
   owner === null || !succeedsAs(owner, 'test', ['-r', program])
     ? 'needs root, and a clone that the owner of the server can read'
@@ -83,6 +99,154 @@ describe('commands as root', { concurrency: false, skip }, () => {
     );
     reloadWith(rules);
     await until('the rule is back', () => host.query('select'));
+  });
+
+  /** Makes an entry in the test's folder, as the server's user could. */
+  function ofOwner(name: string, content: string | null | { readonly linkTo: string }): string {
+    const path = join(folder, name);
+    if (content === null) mkdirSync(path);
+    else if (typeof content === 'string') writeFileSync(path, content, { mode: 0o700 });
+    else symlinkSync(content.linkTo, path);
+    lchownSync(path, owner?.uid ?? 0, owner?.gid ?? 0);
+    return path;
+  }
+
+  /** A file with a secret, in a folder that only root may enter. */
+  function ofRoot(name: string): string {
+    mkdirSync(join(folder, name), { mode: 0o700 });
+    writeFileSync(join(folder, name, 'secret'), secret, { mode: 0o600 });
+    return join(folder, name, 'secret');
+  }
+
+  function assertUntouched(file: string): void {
+    assert.deepEqual([readFileSync(file, 'utf8'), statSync(file).uid], [secret, 0]);
+    assert.deepEqual([readdirSync(dirname(file)), statSync(dirname(file)).uid], [['secret'], 0]);
+  }
+
+  async function withLine(
+    file: string,
+    edit: (text: string) => string,
+    work: () => Promise<unknown>,
+  ): Promise<void> {
+    const text = host.text(file);
+    writeFileSync(join(host.data, file), edit(text));
+    await work().finally(() => writeFileSync(join(host.data, file), text));
+  }
+
+  const init = (data: string, ...more: readonly string[]): readonly string[] => [
+    ...['init', '-D', data, '--name', 'n1', '--host', '127.0.0.1', '--no-service'],
+    ...more,
+  ];
+
+  test('the programs that postmaster.opts names run as the owner', async () => {
+    const [bin, log] = [ofOwner('bin', null), ofOwner('users', '')];
+    for (const name of ['postgres', 'initdb', 'pg_ctl', 'pg_config'])
+      ofOwner(
+        `bin/${name}`,
+        `#!/bin/sh\necho ${name} $(id -ru) $(id -u) >> ${log}\nexec ${installation.binDirectory}/${name} "$@"\n`,
+      );
+    await withLine(
+      'postmaster.opts',
+      (text) => text.replace(/^\S*\/postgres(?= |$)/m, `${bin}/postgres`),
+      () => ends(init(host.data, '--dry-run'), 0),
+    );
+    const runs = [...new Set(readFileSync(log, 'utf8').trim().split('\n'))].sort();
+    assert.deepEqual(
+      runs,
+      ['pg_config', 'postgres'].map((name) => `${name} ${owner?.uid} ${owner?.uid}`),
+    );
+  });
+
+  test("a shell command runs as root only if root's own flag gives it", async () => {
+    const command = `id -u # ${folder}`;
+    const userBy = async (flags: readonly SettingEntry[]): Promise<string> => {
+      const { settings } = await loadSettings({
+        configFile: null,
+        env: { PGDATA: host.data },
+        flags,
+        deadlineMs: 10_000,
+      });
+      const context = {
+        nodeName: 'n1',
+        deadlineMs: () => 30_000,
+        dataDirectory: () => host.data,
+        callersCommands: () => settings?.callersCommands,
+        conninfoOf: () => null,
+        log: () => undefined,
+      };
+      const run = { hook: 'role', event: 'master', oldMaster: null, newMaster: null, epoch: 1 } as const;
+      return (await runHook(settings?.roleCommand ?? '', run, context)).detail;
+    };
+    await withLine(
+      'postgresql.auto.conf',
+      (text) => `${text}pg_keeper.role_command = '${command}'\n`,
+      async () => assert.equal(await userBy([]), String(owner?.uid)),
+    );
+    assert.equal(
+      await userBy([
+        { name: 'role_command', text: command, source: { kind: 'flag', flag: '--role-command' } },
+      ]),
+      '0',
+    );
+  });
+
+  test("init gives no file of root's to the owner as its password file", async () => {
+    const [file, data] = [ofRoot('passwords'), join(folder, 'new')];
+    const refuses = async (passfile: string, reason: RegExp): Promise<void> => {
+      const free = String(await freePort('127.0.0.1'));
+      assert.match(await ends(init(data, '--port', free, '--passfile', passfile), 4), reason);
+      assertUntouched(file);
+      assert.equal(existsSync(data), false);
+    };
+    await refuses(file, /may not enter .*passwords/);
+    await refuses(ofOwner('linked.pgpass', { linkTo: file }), /linked\.pgpass is a link/);
+    chmodSync(dirname(file), 0o755);
+    await refuses(file, /belongs to another user/);
+    await refuses(join(ofOwner('linked', { linkTo: dirname(file) }), 'new'), /linked is a link/);
+    const chosen = (text: string): string => text.replace(join(folder, 'pgpass'), join(dirname(file), 'new'));
+    await withLine('postgresql.conf', chosen, async () =>
+      assert.match(await ends(init(host.data), 4), /may not create a file/),
+    );
+    assertUntouched(file);
+  });
+
+  test("the server's configuration makes root neither read nor edit a file of root's", async () => {
+    const file = ofRoot('rules');
+    await withLine(
+      'postgresql.auto.conf',
+      (text) => `${text}hba_file = '${file}'\n`,
+      async () => {
+        for (const args of [init(host.data), ['uninstall', '-D', host.data]])
+          assert.match(await ends(args, 4), /root does not edit it/);
+      },
+    );
+    assertUntouched(file);
+    const data = ofOwner('stopped', null);
+    ofOwner('stopped/PG_VERSION', `${installation.major}\n`);
+    ofOwner('stopped/postgresql.conf', `include '${file}'\n`);
+    ofOwner('stopped/pgkeeper.unfinished', '{}');
+    for (const name of ['postgresql.auto.conf', 'standby.signal'])
+      ofOwner(`stopped/${name}`, { linkTo: file });
+    assert.doesNotMatch(await ends(['rejoin', '-D', data, '--json', '-h', data], 2), /hunter2/);
+    assert.match(await ends(['fence-after-boot', '-D', data], 1), /EACCES/);
+    assert.throws(() => changeConfiguration(join(data, 'postgresql.auto.conf'), {}), { code: 'EACCES' });
+    createFile(join(data, 'standby.signal'));
+    assertUntouched(file);
+  });
+
+  test("no link and no data_directory of the owner leads root into a folder of root's", async () => {
+    const file = ofRoot('system');
+    const from = ['--from', `host=127.0.0.1 port=${port}`];
+    ofOwner('half', null);
+    ofOwner('half/pgkeeper-initdb-done', { linkTo: dirname(file) });
+    for (const data of [join(folder, 'half'), ofOwner('away', { linkTo: dirname(file) })])
+      for (const args of [init(data), ['clone', '-D', data, '--name', 'n2', ...from]])
+        assert.match(await ends(args, 4), /is a link to a place of another user/);
+    const named = ofOwner('named', null);
+    ofOwner('named/postgresql.conf', `data_directory = '${dirname(file)}/new'\n`);
+    const args = ['join', '-D', named, '--name', 'n2', '--no-service', ...from];
+    assert.match(await ends(args, 4), /which is a place of another user/);
+    assertUntouched(file);
   });
 
   test('uninstall saves the registry and all events in a private file, and names it', async () => {

@@ -19,6 +19,7 @@ import { tell } from '../../../postgres/voting/registry-writes.js';
 import { readControlFile } from '../../../process/control-file.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { conninfoOfServer, readDataDirectory } from '../../../process/data-directory.js';
+import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
 import { standDownGuard } from '../../../process/guard/guard-stand-down.js';
 import { findMaster, knownNodes } from '../../../process/known-nodes.js';
 import { serverProcesses } from '../../../process/processes.js';
@@ -50,6 +51,8 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   const loaded = await loadSettings({ ...request, finishesCopies: true, byDataDirectory: true });
   const settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
+  const unsafe = whyUnsafeForRoot(dataDirectory);
+  if (unsafe !== null) throw refused(unsafe);
   const already = options.copy === true ? null : await streamingFrom(settings, dataDirectory, options);
   if (already !== null) return nothingToDo(settings.nodeName, already, options);
   const delay = delayAt(dataDirectory);
@@ -221,6 +224,7 @@ function controlOf(settings: Settings, dataDirectory: string, onNote: (note: Not
     binDirectory: () => settings.binDirectory,
     startCommand: () => settings.startCommand,
     stopCommand: () => settings.stopCommand,
+    callersCommands: () => settings.callersCommands,
     cloneCommand: () => ({ text: settings.cloneCommand, nodeName: settings.nodeName }),
     lostWalLimitBytes: () => settings.lostWalLimitBytes,
   });

@@ -1,7 +1,7 @@
 /** `pgkeeper init`: checks everything and decides everything, before the first change. */
 
 import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { formatConninfo, keywordOf } from '../../../core/formats/conninfo.js';
 import { type DataDirectory, dataPlaceOf } from '../../../process/data-directory.js';
 import { findPostgres } from '../../../process/find-postgres.js';
@@ -40,6 +40,7 @@ import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '
 import { finishNewServer, isVacant } from './new-server.js';
 import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from './owner.js';
+import { refuseUnusablePassfile } from './passfile-place.js';
 import { generatePassword, givenPassword, newPassfile, storedPassword, workerRole } from './password.js';
 import {
   betterDefaults,
@@ -371,8 +372,16 @@ async function secretOf(
   const passfile =
     keywordOf(earlier['pg_keeper.conninfo'] ?? '', 'passfile') ??
     (options.passfile === undefined ? newPassfile(owner, dataDirectory) : resolve(options.passfile));
-  refuseUnusableFolder(owner, dirname(passfile), 'Give another place for the password with --passfile.');
-  const [given, stored] = [await givenPassword(options, workerRole), storedPassword(passfile, workerRole)];
+  refuseUnusablePassfile(
+    owner,
+    passfile,
+    [options.passfile, options.passwordFile],
+    'Give another place for the password with --passfile.',
+  );
+  const [given, stored] = [
+    await givenPassword(options, workerRole),
+    storedPassword(owner, passfile, workerRole),
+  ];
   if (given !== null && stored !== undefined && given !== stored && (facts?.nodes.length ?? 0) > 1)
     throw refused(`the given password is not the one in ${passfile}, which the other nodes use too`, [
       'Leave it out. docs/planned-work.md says how to change the password.',

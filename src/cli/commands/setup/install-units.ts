@@ -15,7 +15,7 @@ import {
 import { textOf } from '../../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
-import { directoryAt } from './local-server.js';
+import { directoryToRead } from './local-server.js';
 import { isRoot, ownerFor } from './owner.js';
 import { dryRunEnd } from './plan.js';
 import {
@@ -41,7 +41,9 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
   if (!(await hasSystemd())) throw refused('systemd does not run on this host');
   if (!isRoot()) throw refused('only root can install units', ['Run this with sudo.']);
   const directories =
-    options.dataDirectory === undefined ? installedDirectories() : [directoryAt(options.dataDirectory).path];
+    options.dataDirectory === undefined
+      ? installedDirectories()
+      : [directoryToRead(options.dataDirectory).path];
   if (options.unit !== undefined && directories.length > 1)
     throw refused('--unit names the unit of one server, and this host has several', ['Add -D DIR.']);
   const plans: (readonly [string, Services])[] = [];
@@ -67,7 +69,7 @@ function installedDirectories(): readonly string[] {
 }
 
 async function planFor(dataDirectory: string, givenUnit: string | undefined): Promise<Services> {
-  const { configFile } = directoryAt(dataDirectory);
+  const { configFile } = directoryToRead(dataDirectory);
   const installed = installedServices(dataDirectory);
   const [worker] = installed.workers;
   if (worker === undefined)

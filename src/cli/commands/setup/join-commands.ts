@@ -15,9 +15,10 @@ export interface JoinCommands {
 
 export function joinCommands(
   { conninfo, passfile }: Pick<PreparedInit, 'conninfo' | 'passfile'>,
-  options: Pick<InitOptions, 'name' | 'dataDirectory' | 'passwordFile' | 'service'>,
+  options: Pick<InitOptions, 'name' | 'dataDirectory' | 'passwordFile' | 'passfile' | 'service'>,
 ): JoinCommands {
-  const file = lastingFile(options.passwordFile) ?? passfile;
+  // `join` creates a file in an unusual place of root's only if its command line names that place.
+  const file = (options.passfile === undefined ? lastingFile(options.passwordFile) : null) ?? passfile;
   const host = keywordOf(conninfo, 'host') ?? '';
   const source = `${userInfo().username}@${isIPv6(host) ? `[${host}]` : host}:${file}`;
   const nextName = options.name.replace(/\d*$/, (number) => String(Number(number || 1) + 1));

@@ -61,6 +61,7 @@ import {
 } from './local-server.js';
 import { nodeRequestOf, type SettingValues } from './options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from './owner.js';
+import { refuseUnusablePassfile } from './passfile-place.js';
 import { storedPassword } from './password.js';
 import { refuseBadSettings, socketFolder, workerConninfo } from './server-settings.js';
 import { planServices } from './services.js';
@@ -106,7 +107,7 @@ export async function prepareJoin(options: JoinOptions): Promise<PreparedJoin> {
   refuseUnusableFolder(owner, target.dataDirectory, 'Give another directory with -D.');
   const earlier = lastValue(target.entries, 'pg_keeper.conninfo') ?? '';
   const [file, user] = [keywordOf(earlier, 'passfile'), keywordOf(earlier, 'user')];
-  const source = await openSource(options, file && user ? storedPassword(file, user) : undefined);
+  const source = await openSource(options, file && user ? storedPassword(owner, file, user) : undefined);
   try {
     return await decide(options, owner, target, source);
   } finally {
@@ -176,9 +177,10 @@ async function decide(
   const passfile = passfileOf(source, owner);
   if (passfile !== null)
     await found.gather(() =>
-      refuseUnusableFolder(
+      refuseUnusablePassfile(
         owner,
-        dirname(passfile),
+        passfile,
+        [options.passwordFile],
         'Every node keeps the password in that folder. Run this as root.',
       ),
     );

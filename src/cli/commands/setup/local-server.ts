@@ -1,8 +1,9 @@
 /** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
 import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { lastValue } from '../../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
+import { routeOf } from '../../../process/files/route.js';
 import { learnLogFile } from '../../../process/log-file.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
@@ -13,6 +14,7 @@ import { agrees } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import type { SetupOptions } from './options.js';
+import { isRoot } from './owner.js';
 import { runningUnit, type Services, systemctl } from './services.js';
 
 const stopBoundMs = 3_600_000;
@@ -24,9 +26,20 @@ export interface LocalServer {
   readonly timeoutMs: number;
 }
 
-export function directoryAt(path: string): DataDirectory {
+export function directoryToRead(path: string): DataDirectory {
   const directory = readDataDirectory(path);
   if (typeof directory === 'string') throw refused(directory);
+  return directory;
+}
+
+/** For a command that edits the configuration. */
+export function directoryAt(path: string): DataDirectory {
+  const directory = directoryToRead(path);
+  refuseForeignFile(
+    directory.configFile,
+    directory.path,
+    basename(directory.configFile) === 'postgresql.conf',
+  );
   return directory;
 }
 
@@ -36,7 +49,23 @@ function ruleFileOf({ path, configFile, contents }: DataDirectory, setting: stri
   const words = commandLineWords(path);
   const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
   const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
-  return resolve(isInData ? path : dirname(configFile), named ?? usual);
+  const file = resolve(isInData ? path : dirname(configFile), named ?? usual);
+  refuseForeignFile(file, path, /^(pg_)?(hba|ident)\b.*\.conf$/.test(basename(file)));
+  return file;
+}
+
+/**
+ * The server's user chooses config_file, hba_file and ident_file. Root edits a file of another user only if it exists, if it has
+ * the usual name, and if no link of the server's user leads there.
+ */
+function refuseForeignFile(file: string, dataDirectory: string, isUsual: boolean): void {
+  if (!isRoot()) return;
+  const { endUid, exists, link } = routeOf(file);
+  if (endUid === routeOf(dataDirectory).endUid || (exists && isUsual && link === null)) return;
+  throw refused(
+    `the server's files name ${file}, which leads to a place of another user, so root does not edit it`,
+    ['If that is right, give the file to the owner of the data directory.'],
+  );
 }
 
 export const hbaFileOf = (directory: DataDirectory): string =>

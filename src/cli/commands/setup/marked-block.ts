@@ -1,8 +1,9 @@
 /** Edits the operator's configuration files. pgkeeper's lines stand between two marks, and nothing else changes. */
 
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { fileBehind } from '../../../process/files/access.js';
 import { replaceFile, rewriteFile } from '../../../process/files/durable.js';
+import { readUsersFile } from '../../../process/files/user-rights.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { refused } from '../../terminal/exit-codes.js';
 
@@ -54,7 +55,7 @@ export function withoutBlock(text: string, keeps: (line: string) => boolean): st
 }
 
 export function fileText(path: string): string {
-  return existsSync(path) ? textOfBytes(readFileSync(path)) : '';
+  return existsSync(path) ? textOfBytes(readUsersFile(path)) : '';
 }
 
 /** Replaces a file atomically, and keeps its owner and mode. The first edit leaves a copy beside it. */

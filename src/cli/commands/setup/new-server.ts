@@ -3,11 +3,11 @@
  * are complete. An interruption therefore leaves nothing that looks like a data directory, and the directory
  * may be a mount point.
  */
-import { chmodSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { endOrphans } from '../../../process/copy/unfinished-data.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
-import { giveTo, makeFolderFor, type ServerOwner } from './owner.js';
+import { makeFolderFor, makePrivate, type ServerOwner } from './owner.js';
 
 const building = 'pgkeeper-initdb';
 const built = 'pgkeeper-initdb-done';
@@ -21,8 +21,7 @@ export function isVacant(dataDirectory: string): boolean {
 
 export function makeDataDirectory(owner: ServerOwner, dataDirectory: string): void {
   makeFolderFor(owner, dataDirectory);
-  giveTo(owner, dataDirectory);
-  chmodSync(dataDirectory, 0o700);
+  makePrivate(owner, dataDirectory);
 }
 
 export async function createServer(

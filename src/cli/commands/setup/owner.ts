@@ -1,11 +1,23 @@
 /** The user of the system who owns the server, and acting as that user when this process is root. */
 
 import { spawnSync } from 'node:child_process';
-import { chownSync, existsSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  lchownSync,
+  openSync,
+  statSync,
+} from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { type Owner, ownerOfServers } from '../../../process/default-owner.js';
 import { makeFolder } from '../../../process/files/durable.js';
+import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
+import { foreignLinkOn, routeOf } from '../../../process/files/route.js';
 import { textOf } from '../../../process/text-of.js';
 import { ownCall, strangersHint } from '../../connection/server-owner.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -25,6 +37,8 @@ export function nearestExisting(path: string): string {
 export function ownerFor(dataDirectory: string): ServerOwner {
   const stranger = strangersHint(dataDirectory, ownCall());
   if (stranger !== null) throw refused(`${dataDirectory} cannot be used`, [stranger, 'Or run it as root.']);
+  const unsafe = whyUnsafeForRoot(dataDirectory);
+  if (unsafe !== null) throw refused(unsafe);
   const place = statSync(nearestExisting(dataDirectory));
   const own = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
   const { uid, gid } = isRoot() && place.uid !== 0 ? place : (ownerOfServers() ?? own);
@@ -61,8 +75,27 @@ export function makeFolderFor(owner: Owner, folder: string): void {
   makeFolder(folder, 0o700, owner);
 }
 
+/** Gives a folder to the owner alone. It is checked after it is open, so no link can take its place meanwhile. */
+export function makePrivate(owner: Owner, folder: string): void {
+  const opened = openSync(folder, constants.O_DIRECTORY);
+  try {
+    if (isRoot()) {
+      const [there, route] = [fstatSync(opened), routeOf(folder)];
+      const isSame = route.exists && route.endUid === there.uid;
+      if (!isSame || foreignLinkOn(route) !== null || ![0, owner.uid].includes(there.uid))
+        throw refused(
+          `${folder} leads to a folder of another user, so root does not give it to ${owner.name}`,
+        );
+      fchownSync(opened, owner.uid, owner.gid);
+    }
+    fchmodSync(opened, 0o700);
+  } finally {
+    closeSync(opened);
+  }
+}
+
 export function giveTo({ uid, gid }: Owner, path: string): void {
-  if (isRoot()) chownSync(path, uid, gid);
+  if (isRoot()) lchownSync(path, uid, gid);
 }
 
 /** Peer authentication goes by the effective user at the moment of connecting. */

@@ -5,17 +5,18 @@
  */
 
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
-import { lchownSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../../postgres/client/passfile.js';
 import { replaceFile } from '../../../process/files/durable.js';
+import { withRightsOf } from '../../../process/files/user-rights.js';
 import { textOf } from '../../../process/text-of.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
 import type { SetupOptions } from './options.js';
-import { isRoot, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
+import { isRoot, makeFolderFor, makePrivate, mayWrite, type ServerOwner } from './owner.js';
+import { privateFolderName, whyForeignPassfile } from './passfile-place.js';
 
 export const workerRole = 'pgkeeper';
-const privateFolderName = '.pgkeeper';
 
 export function generatePassword(): string {
   return randomBytes(24).toString('base64url');
@@ -45,7 +46,8 @@ export function askPassword(role: string): Promise<string> {
   return askFor(`user ${role}`);
 }
 
-export function storedPassword(passfile: string, user: string): string | undefined {
+export function storedPassword(owner: ServerOwner, passfile: string, user: string): string | undefined {
+  if (whyForeignPassfile(owner, passfile) !== null) return undefined;
   return passwordFromFile(passfile, { host: '', calledHost: '', port: 0, database: '', user });
 }
 
@@ -56,12 +58,14 @@ export function storedPassword(passfile: string, user: string): string | undefin
 export function storePassword(owner: ServerOwner, passfile: string, role: string, password: string): void {
   const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
   const start = `*:*:*:${escaped(role)}:`;
-  const others = textOf(passfile)
+  const reason = whyForeignPassfile(owner, passfile);
+  if (reason !== null) throw refused(reason);
+  const others = withRightsOf(owner, () => textOf(passfile))
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith(start));
   const folder = dirname(passfile);
   makeFolderFor(owner, folder);
-  if (isRoot() && basename(folder) === privateFolderName) lchownSync(folder, owner.uid, owner.gid);
+  if (isRoot() && basename(folder) === privateFolderName) makePrivate(owner, folder);
   replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`, owner);
 }
 

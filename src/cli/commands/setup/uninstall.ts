@@ -151,6 +151,7 @@ function localSteps(
   timeoutMs: number,
 ): readonly Step[] {
   const { path } = directory;
+  const hbaFile = hbaFileOf(directory);
   const stopWorker = async (): Promise<void> => {
     if (services.files.length > 0) await removeServices(services);
     const pid = workerPid(path);
@@ -171,13 +172,13 @@ function localSteps(
     },
     {
       text: `remove the pg_keeper.* settings${gate}, and the worker's files in ${path}`,
-      run: () => removeTraces(directory),
+      run: () => removeTraces(directory, hbaFile),
     },
   ];
 }
 
 /** The other lines of the blocks stay, because replication needs the addresses and the rules. */
-async function removeTraces(given: DataDirectory): Promise<void> {
+async function removeTraces(given: DataDirectory, hbaFile: string): Promise<void> {
   await keepAsPlainSettings(given);
   const directory = directoryAt(dirname(given.configFile));
   removeGateFromFiles(directory.contents.entries);
@@ -192,9 +193,7 @@ async function removeTraces(given: DataDirectory): Promise<void> {
           .join('\n'),
       );
   removeFromAutoConf(directory.path, isOurs);
-  editFile(hbaFileOf(directory), (text) =>
-    withoutBlock(withoutSharedMarks(text), (line) => !line.startsWith('local ')),
-  );
+  editFile(hbaFile, (text) => withoutBlock(withoutSharedMarks(text), (line) => !line.startsWith('local ')));
   for (const name of workerFiles) rmSync(join(directory.path, name), { force: true });
   await reloadBySignal(directory.path);
 }
