@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { directoryAt, restartServer, startServer } from '../../../src/cli/commands/setup/local-server.js';
 import { changeConfiguration } from '../../../src/process/configuration-change.js';
 import { freePort } from '../../../src/testbed/free-port.js';
+import { until } from '../../../src/testbed/until.js';
 import { gateFolder, linkLibrariesWithoutGate } from '../../support/gate-module.js';
 import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -68,4 +69,10 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
   );
   await restartServer(serverOf(n2));
   assert.equal(await librariesOf(n2), 'auto_explain, pg_keeper');
+
+  // A new list keeps the gate.
+  for (const host of hosts) host.startWorker();
+  const set = ['set', 'shared_preload_libraries=pg_prewarm', '-d', `${from} passfile=${passfile}`];
+  await until('set works', async () => (await n1.run(set)).code === 0);
+  assert.match(n1.text('pgkeeper.set.conf'), /^shared_preload_libraries = 'pg_prewarm, pg_keeper'/m);
 });

@@ -1,4 +1,5 @@
 /** Installs and removes the systemd units of a node. */
+
 import {
   existsSync,
   mkdirSync,
@@ -10,6 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { readDataDirectory } from '../../../process/data-directory.js';
 import { runningPostmaster } from '../../../process/log-file.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import {
@@ -23,6 +25,7 @@ import {
 import { textOf } from '../../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { shippedFile } from '../../terminal/version.js';
+import { lostOptions } from './lost-options.js';
 import { isRoot, type ServerOwner, succeedsAs } from './owner.js';
 import { type Ownership, ownershipFiles } from './ownership-units.js';
 import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';
@@ -71,6 +74,21 @@ type Server = Pick<UnitFacts, 'dataDirectory' | 'configFile' | 'binDirectory'>;
 const isMarked = (path: string, dataDirectory: string): boolean =>
   textOf(path).startsWith(unitMark(dataDirectory));
 
+/** Otherwise the server would come back from its next stop with another port, pg_hba.conf or setting. */
+async function refuseLostOptions(dataDirectory: string, withoutUnit: string): Promise<void> {
+  const directory = readDataDirectory(dataDirectory);
+  if (typeof directory === 'string' || (await runningPostmaster(dataDirectory)) === null) return;
+  const lost = lostOptions(directory);
+  if (lost.length > 0)
+    throw refused(
+      `the server's new unit would start it without these options of its command line: ${lost.join(', ')}`,
+      [
+        'Put the same values into postgresql.conf. For config_file, set data_directory and hba_file there.',
+        withoutUnit,
+      ],
+    );
+}
+
 export async function planServices(server: Server, owner: ServerOwner, node: string): Promise<Services> {
   const withoutUnit = 'With --no-service, no unit is installed, and you run pgkeeper worker -D DIR yourself.';
   if (!(await hasSystemd())) throw refused('systemd does not run on this host', [withoutUnit]);
@@ -102,6 +120,7 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
     debianUnit(configFile),
   ];
   const unit = debian ?? (await runningUnit(dataDirectory)) ?? own;
+  if (unit === own) await refuseLostOptions(dataDirectory, withoutUnit);
   const dropIn = join(unitFolder, `${unit}.d`, 'pgkeeper.conf');
   const files = new Map([[join(unitFolder, worker), workerUnit(template('pgkeeper.service'), facts, unit)]]);
   if (unit === own) files.set(join(unitFolder, own), serverUnit(facts));
