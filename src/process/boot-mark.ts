@@ -4,9 +4,9 @@
  * standby (`pgkeeper fence-after-boot`).
  */
 
-import { existsSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from './files/durable.js';
+import { removeEntry, replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
 
 function pathOf(dataDirectory: string): string {
@@ -50,7 +50,7 @@ export function rememberBoot(dataDirectory: string): void {
 
 /** For a server that its worker leaves alone, or that is not a node. It then starts as configured. */
 export function forgetBoot(dataDirectory: string): void {
-  rmSync(pathOf(dataDirectory), { force: true });
+  removeEntry(pathOf(dataDirectory));
 }
 
 /** The boot in which a worker last managed the server at this path on this host. */

@@ -13,7 +13,7 @@ import { createFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile } from './control-file.js';
 import { forgetHandover, handoverMarkerOf } from './fence-files.js';
-import { replaceFile } from './files/durable.js';
+import { flush, replaceFile } from './files/durable.js';
 import { endAllProcesses, endLogicalWalSenders, endWalSenders, serverProcesses } from './processes.js';
 
 const archivePollBoundMs = 5000;
@@ -68,7 +68,7 @@ export function allowMasterAgain(dataDirectory: string): void {
     ['archive-recovery', 'shut-down-in-recovery'].includes(readControlFile(dataDirectory).state);
   if (!wasStarted()) {
     rmSync(signal, { force: true });
-    if (!wasStarted()) return;
+    if (!wasStarted()) return flush(dataDirectory);
     replaceFile(signal, '');
   }
   throw new Error(startedByOthers);

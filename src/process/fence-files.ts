@@ -1,11 +1,11 @@
 /** Writes the fence into a data directory. This file loads no database client, so that the guard stays small. */
 
-import { rmSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fencedConninfo } from '../core/detection/following.js';
 import { changeConfiguration } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
-import { replaceFile } from './files/durable.js';
+import { flush, removeEntry, replaceFile } from './files/durable.js';
 import { withoutRecoveryTarget } from './start-configuration.js';
 
 export function handoverMarkerOf(dataDirectory: string): string {
@@ -13,13 +13,16 @@ export function handoverMarkerOf(dataDirectory: string): string {
 }
 
 export function forgetHandover(dataDirectory: string): void {
-  rmSync(handoverMarkerOf(dataDirectory), { force: true });
+  removeEntry(handoverMarkerOf(dataDirectory));
 }
 
 export function writeStandbySignal(dataDirectory: string): void {
   const path = join(dataDirectory, 'standby.signal');
   // An interrupted rewind may have left a named pipe there.
-  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) replaceFile(path, '');
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return replaceFile(path, '');
+  // The file that is created just before a kill is not on the disk yet.
+  flush(path);
+  flush(dataDirectory);
 }
 
 /** `names` becomes synchronous_standby_names. Null leaves that setting as it is. */

@@ -2,9 +2,10 @@
  * The file to which a server's stderr goes, as set by `pg_ctl -l` or pg_ctlcluster. PostgreSQL does not
  * record it, so the worker reads it from /proc while the server runs and keeps it for the next start.
  */
-import { readFile, readlink, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
+
+import { readFile, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
-import { giveToOwner } from './copy/side-folder.js';
+import { replaceFileAsync } from './files/durable-async.js';
 import { runProgram } from './run-command.js';
 
 const fallbackName = 'pgkeeper-start.log';
@@ -53,12 +54,7 @@ export async function learnLogFile(dataDirectory: string): Promise<void> {
   const logFile = (await stderrOf(running.pid)) ?? (await stderrOfCollector(running.pid));
   if (logFile === null || basename(logFile) === fallbackName) return;
   const record: Remembered = { dataDirectory: resolve(dataDirectory), logFile, postmaster };
-  const temporary = `${recordOf(dataDirectory)}.pgkeeper`;
-  // An existing entry may be a link, which root must not follow.
-  await rm(temporary, { force: true });
-  await writeFile(temporary, `${JSON.stringify(record)}\n`, { mode: 0o600, flag: 'wx' });
-  await giveToOwner(dataDirectory, temporary);
-  await rename(temporary, recordOf(dataDirectory));
+  await replaceFileAsync(recordOf(dataDirectory), `${JSON.stringify(record)}\n`);
 }
 
 /** Null unless it is a regular file. */

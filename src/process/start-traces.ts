@@ -1,11 +1,13 @@
 /**
  * Handles what a failed start or a killed server leaves behind: log messages, lock files and history files.
  */
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { type PastTimeline, parseHistory } from '../core/formats/timeline-history.js';
 import { bytesAt } from './bytes-at.js';
 import { readControlFile } from './control-file.js';
+import { moveEntry, removeEntry } from './files/durable.js';
 import { fallbackLogFile } from './log-file.js';
 import { textOf } from './text-of.js';
 
@@ -89,11 +91,11 @@ export function removeStaleLocks(dataDirectory: string): void {
 export function setLaterTimelinesAside(dataDirectory: string): ((started: boolean) => void) | null {
   const others = timelinesOfOthers(dataDirectory);
   if (others.length === 0) return null;
-  for (const path of others) renameSync(path, `${path}.aside`);
+  for (const path of others) moveEntry(path, `${path}.aside`);
   return (started) => {
     for (const path of others)
-      if (started) rmSync(`${path}.aside`, { force: true });
-      else renameSync(`${path}.aside`, path);
+      if (started) removeEntry(`${path}.aside`);
+      else moveEntry(`${path}.aside`, path);
   };
 }
 

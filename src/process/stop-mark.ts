@@ -3,9 +3,10 @@
  * renames it, and the worker removes it when the node is back in its role.
  */
 
-import { existsSync, renameSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from './files/durable.js';
+import { moveEntry, replaceFile } from './files/durable.js';
+import { removeEntryAsync } from './files/durable-async.js';
 import { textOf } from './text-of.js';
 
 const stoppedFile = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.stopped');
@@ -22,7 +23,7 @@ export function isMarkedStopped(dataDirectory: string): boolean {
 
 export function markStarting(dataDirectory: string): void {
   try {
-    renameSync(stoppedFile(dataDirectory), startingFile(dataDirectory));
+    moveEntry(stoppedFile(dataDirectory), startingFile(dataDirectory));
   } catch (error) {
     // The command and the worker may both try.
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
@@ -35,6 +36,6 @@ export function readStarting(dataDirectory: string): { readonly endsPause: boole
   return text === '' ? null : { endsPause: /"endsPause":true/.test(text) };
 }
 
-export function forgetStart(dataDirectory: string): void {
-  rmSync(startingFile(dataDirectory), { force: true });
+export function forgetStart(dataDirectory: string): Promise<void> {
+  return removeEntryAsync(startingFile(dataDirectory));
 }

@@ -22,6 +22,7 @@ import { standbyNames } from '../../settings/cluster/names.js';
 import { rowsForReplica, rowsWithoutSlotSync } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
 import {
+  hideSetFile,
   includeSetFile,
   parseSetFile,
   removeOverrides,
@@ -142,6 +143,7 @@ export class SettingsUpkeep {
   ): Promise<boolean> {
     const { path, configFile } = this.#directory();
     const readLines = async () => parseSetFile(await textIfThere(setFileOf(configFile)));
+    await this.#hide(path, configFile);
     const before = await readLines();
     const due = unappliedRows(rows, before, replayedUntil);
     const problems = await this.#apply(client, before, due).catch((error: unknown) => [messageOf(error)]);
@@ -162,6 +164,16 @@ export class SettingsUpkeep {
     const [file, text] = [join(path, reportFileName), JSON.stringify(report)];
     if ((await textIfThere(file)) !== text) await replaceFileAsync(file, text);
     return problems.length === 0 && rows.every(({ name, setAt }) => report.applied[name] === setAt);
+  }
+
+  async #hide(path: string, configFile: string): Promise<void> {
+    const [{ logger }, file] = [this.#options, setFileOf(configFile)];
+    try {
+      if (await hideSetFile(path, configFile))
+        logger.info(`${file} now has mode 0600, because it may hold secrets`);
+    } catch (error) {
+      logger.warn(`other users can read ${file}; give it mode 0600: ${messageOf(error)}`);
+    }
   }
 
   async #try(client: pg.Client, changes: Changes): Promise<Verdict> {

@@ -1,13 +1,13 @@
 /** Copies a server and configures the copy as a standby, for `clone` and `join`. */
 
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { withClient } from '../../postgres/client/connect.js';
 import { shortRetryInterval } from '../../postgres/voting/observation.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { type CopyOutcome, copyFrom } from '../../process/copy/base-copy.js';
-import { replaceFile } from '../../process/files/durable.js';
+import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
 import { serverEnvironment, withoutRecoveryTarget } from '../../process/start-configuration.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
@@ -149,7 +149,7 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
     'pg_keeper.node_name': ownName === plan.name ? null : plan.name,
     ...plan.settings,
   });
-  if (!isOldNode(source, target)) rmSync(join(folder, 'pgkeeper.guard'), { force: true });
+  if (!isOldNode(source, target)) removeEntry(join(folder, 'pgkeeper.guard'));
   // pg_ctl and the worker find the programs and the configuration through postmaster.opts. They need it
   // before the first start too.
   const { dataDirectory, configFile } = target;

@@ -5,12 +5,14 @@
  * The folder holds NAME (the copy) and an empty NAME.ready. That becomes NAME.failed once the gap was
  * reported.
  */
+
 import { constants } from 'node:fs';
-import { copyFile, open, readdir, rename, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
+import { copyFile, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { readControlFile } from '../control-file.js';
 import { findSideFolder, giveToOwner, makeSideFolder } from '../copy/side-folder.js';
 import { writtenSegments } from '../copy/wal-files.js';
+import { flushAsync, moveEntryAsync, removeEntryAsync, replaceFileAsync } from '../files/durable-async.js';
 
 export interface PendingFile {
   /** The name of a segment or a timeline history file. */
@@ -67,8 +69,10 @@ export async function restoreReadyFiles(dataDirectory: string): Promise<void> {
   for (const { name } of own.slice(0, -1))
     if (!statuses.has(`${name}.done`) && !statuses.has(`${name}.ready`))
       await touch(dataDirectory, join(statusFolderOf(dataDirectory), `${name}.ready`));
+  await flushAsync(statusFolderOf(dataDirectory));
 }
 
+/** The caller flushes the folder, once for thousands of files. */
 async function touch(dataDirectory: string, path: string): Promise<void> {
   await writeFile(path, '', {
     mode: 0o600,
@@ -91,6 +95,7 @@ export async function holdPendingFiles(
   const folder = await makeSideFolder(dataDirectory, 'pending-wal');
   for (const { name, wasReported } of ready)
     if (!wasReported) await touch(dataDirectory, join(folder, `${name}.ready`));
+  await flushAsync(folder);
   let bytes = 0;
   for (const { name, hasCopy } of pending) if (hasCopy) bytes += (await stat(join(folder, name))).size;
   for (const { name } of ready) {
@@ -109,11 +114,10 @@ async function copyDurably(dataDirectory: string, from: string, to: string): Pro
   try {
     await copyFile(from, temporary, constants.COPYFILE_FICLONE);
     await giveToOwner(dataDirectory, temporary);
-    const file = await open(temporary);
-    await file.sync().finally(() => file.close());
+    await flushAsync(temporary);
     // A running standby renames a segment before it overwrites it. This throws if that has happened.
     await stat(from);
-    await rename(temporary, to);
+    await moveEntryAsync(temporary, to);
   } finally {
     await rm(temporary, { force: true });
   }
@@ -123,21 +127,20 @@ async function copyDurably(dataDirectory: string, from: string, to: string): Pro
 export async function forgetPending(dataDirectory: string, name: string): Promise<void> {
   const folder = await findSideFolder(dataDirectory, 'pending-wal');
   if (folder === null) return;
-  for (const ending of ['.tmp', '', '.ready', '.failed'])
-    await rm(join(folder, name + ending), { force: true });
+  for (const ending of ['.tmp', '', '.ready', '.failed']) await removeEntryAsync(join(folder, name + ending));
   await rmdir(folder).catch(() => undefined);
 }
 
 /** Changes .ready to .done, as the archiver does. */
 export async function markArchived(dataDirectory: string, name: string): Promise<void> {
   const status = join(statusFolderOf(dataDirectory), name);
-  await rename(`${status}.ready`, `${status}.done`).catch(() => undefined);
+  await moveEntryAsync(`${status}.ready`, `${status}.done`).catch(() => undefined);
 }
 
 export async function markReported(dataDirectory: string, name: string): Promise<void> {
   const folder = await makeSideFolder(dataDirectory, 'pending-wal');
-  await touch(dataDirectory, join(folder, `${name}.failed`));
-  await rm(join(folder, `${name}.ready`), { force: true });
+  await replaceFileAsync(join(folder, `${name}.failed`), '');
+  await removeEntryAsync(join(folder, `${name}.ready`));
 }
 
 /**

@@ -4,7 +4,7 @@
  * tablespaces.
  */
 
-import { chownSync, closeSync, fsyncSync, ftruncateSync, openSync, statSync, writeSync } from 'node:fs';
+import { chownSync, closeSync, ftruncateSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type pg from 'pg';
 import { discardClient, openClient } from '../../postgres/client/connect.js';
@@ -155,7 +155,6 @@ async function copyFile({ client, took }: Copier, from: string, to: string): Pro
       if (part.length < chunkBytes) break;
     }
     ftruncateSync(file, offset);
-    fsyncSync(file);
   } finally {
     closeSync(file);
   }

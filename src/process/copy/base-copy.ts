@@ -6,13 +6,12 @@
  * everything but the configuration is removed first, and the copy is made in a folder inside.
  */
 
-import { accessSync, constants, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
-// Asynchronous, so that removing terabytes does not block the worker.
-import { rm } from 'node:fs/promises';
+import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
-import { replaceFile } from '../files/durable.js';
+import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
+import { removeEntryAsync } from '../files/durable-async.js';
 import { removeStaleLocks } from '../start-traces.js';
 import { endCloneCommand } from './clone-command.js';
 import { askSource, tryStreaming } from './copy-source.js';
@@ -100,7 +99,7 @@ export async function prepareCopy(request: CopyRequest): Promise<Preparation> {
   // Half rewound or half copied data are useless, and may be removed to make room.
   const isWorthless = readUnfinished(dataDirectory) !== null;
   if (canReplace(dataDirectory)) {
-    await rm(beside, { recursive: true, force: true });
+    await removeEntryAsync(beside);
     // If the data directory is empty, the old folder may hold the only data. Keep it until the copy is done.
     if (existsSync(join(dataDirectory, 'PG_VERSION'))) await clearOld(request, old);
     const lack = lackOfRoom(dataDirectory, source.bytes);
@@ -152,18 +151,18 @@ async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
   try {
     how = await fillCopy(request, beside);
     await finish(request, beside, own);
-    await rm(old, { recursive: true, force: true });
-    if (existsSync(dataDirectory)) renameSync(dataDirectory, old);
-    renameSync(beside, dataDirectory);
+    await removeEntryAsync(old);
+    if (existsSync(dataDirectory)) moveEntry(dataDirectory, old);
+    moveEntry(beside, dataDirectory);
   } catch (error) {
-    await rm(beside, { recursive: true, force: true });
+    await removeEntryAsync(beside);
     for (const space of spaces) await emptyFolder(space, new Set());
     throw error;
   }
   clearUnfinished(dataDirectory);
   if (request.keepOld === true && isReplaced) return { how, old: putAway(dataDirectory, old) };
   try {
-    await rm(old, { recursive: true, force: true });
+    await removeEntryAsync(old);
     return { how, old: null };
   } catch (error) {
     // The copy is in place. The next copy tries again to remove the old data.
@@ -174,13 +173,13 @@ async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
 /** Clears the old folder left by a killed run. With `keepOld` it is renamed: it may hold the data to keep. */
 async function clearOld({ dataDirectory, keepOld }: CopyRequest, old: string): Promise<void> {
   if (keepOld === true && existsSync(old)) putAway(dataDirectory, old);
-  else await rm(old, { recursive: true, force: true });
+  else await removeEntryAsync(old);
 }
 
 /** Renames the old data to a name that no later copy uses. */
 function putAway(dataDirectory: string, old: string): string {
   const kept = besideOf(dataDirectory, `old-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
-  renameSync(old, kept);
+  moveEntry(old, kept);
   return kept;
 }
 
@@ -207,8 +206,8 @@ async function copyInside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
   const names = readdirSync(inside).filter((name) => !links.includes(name));
   // Move one entry at a time, so that the configuration stays in place throughout.
   for (const name of names) {
-    await rm(join(dataDirectory, name), { recursive: true, force: true });
-    renameSync(join(inside, name), join(dataDirectory, name));
+    await removeEntryAsync(join(dataDirectory, name));
+    moveEntry(join(inside, name), join(dataDirectory, name));
   }
   await emptyFolder(dataDirectory, new Set([...names, ...links, 'pgkeeper.unfinished']));
   clearUnfinished(dataDirectory);
@@ -223,7 +222,7 @@ async function finish(request: CopyRequest, folder: string, { kept, logs }: OwnF
   if (kept.size > 0) removeOtherKeys(folder, kept);
   replaceFile(join(folder, 'standby.signal'), '');
   const own = ['recovery.signal', 'postmaster.pid', 'backup_manifest', 'pgkeeper.unfinished'];
-  for (const name of own) rmSync(join(folder, name), { force: true });
+  for (const name of own) removeEntry(join(folder, name));
   request.finish?.(folder);
 }
 
@@ -257,7 +256,7 @@ async function emptyFolder(folder: string, spared: ReadonlySet<string>): Promise
     // lost+found belongs to the file system, not to the server.
     if (entry === 'lost+found' || spared.has(entry)) continue;
     const within = [...spared].filter((path) => path.startsWith(`${entry}/`));
-    if (within.length === 0) await rm(join(folder, entry), { recursive: true, force: true });
+    if (within.length === 0) await removeEntryAsync(join(folder, entry));
     else await emptyFolder(join(folder, entry), new Set(within.map((path) => path.slice(entry.length + 1))));
   }
 }

@@ -2,12 +2,14 @@
  * Fills a folder with the operator's clone_command in place of pg_basebackup. The command is not trusted: its
  * result is examined, and then replayed up to the source's position. A failure leaves the folder empty.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { maskConninfo } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
+import { removeEntryAsync } from '../files/durable-async.js';
 import { fillPlaceholders } from '../hook.js';
 import { endAllProcesses, serverProcesses } from '../processes.js';
 import { describeFailure, runShell } from '../run-command.js';
@@ -46,10 +48,10 @@ export async function fillByCommand(
     await takeConfiguration(options.source, folder);
   } catch (error) {
     await endCloneCommand(folder);
-    await rm(folder, { recursive: true, force: true });
+    await removeEntryAsync(folder);
     makeFolder(folder);
     for (const place of places.filter((one) => !occupied.includes(one)))
-      for (const entry of entriesOf(place)) await rm(join(place, entry), { recursive: true, force: true });
+      for (const entry of entriesOf(place)) await removeEntryAsync(join(place, entry));
     throw new Error(maskConninfo(messageOf(error)), { cause: error });
   }
 }

@@ -12,13 +12,14 @@ import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { copyThroughFunctions } from './backup-functions.js';
 import { fillByCommand } from './clone-command.js';
 import type { FillOptions } from './fill-options.js';
+import { flushTree } from './flush-tree.js';
 import { whileAnswering } from './source-watch.js';
 
 export function hasBaseBackup(binDirectory: string): boolean {
   return existsSync(join(binDirectory, 'pg_basebackup'));
 }
 
-/** Resolves with the name of the method used. */
+/** Resolves with the name of the method used, when the copy is on the disk. pg_basebackup flushes its own. */
 export function fillCopy(options: FillOptions, folder: string): Promise<string> {
   const work = (signal: AbortSignal) => fill({ ...options, signal }, folder);
   return whileAnswering(options.source, work, options.signal, options.silentMs);
@@ -29,6 +30,7 @@ async function fill(options: FillOptions, folder: string): Promise<string> {
   if (command !== undefined && command.text.trim() !== '')
     try {
       await fillByCommand(options, command, folder);
+      await flushTree(folder);
       return 'clone_command';
     } catch (error) {
       if (command.onFailure === undefined || options.signal?.aborted === true) throw error;
@@ -37,6 +39,7 @@ async function fill(options: FillOptions, folder: string): Promise<string> {
   if (!hasBaseBackup(options.binDirectory)) {
     if (options.walDirectory !== undefined) symlinkSync(options.walDirectory, join(folder, 'pg_wal'));
     await copyThroughFunctions(source, folder, options);
+    await flushTree(folder);
     return 'backup functions';
   }
   await withProgramAccess(source, folder, (access) => baseBackup(options, folder, access));

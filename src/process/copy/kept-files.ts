@@ -3,25 +3,21 @@
  * backup would replace them by the source's, with its port, name and addresses.
  */
 
+import { readUsersFile } from '../files/user-rights.js';
 import {
-  chownSync,
   type Dirent,
   existsSync,
   lchownSync,
-  mkdirSync,
   readdirSync,
   readlinkSync,
   realpathSync,
-  renameSync,
-  rmSync,
   statSync,
   symlinkSync,
 } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { authenticationFilesHere } from '../authentication-files.js';
 import { readDataDirectory } from '../data-directory.js';
-import { replaceFile } from '../files/durable.js';
-import { readUsersFile } from '../files/user-rights.js';
+import { makeFolder as makeFolderAs, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import { endAllProcesses } from '../processes.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
@@ -125,7 +121,8 @@ function filesInUse(dataDirectory: string): readonly string[] {
 export function removeOtherKeys(dataDirectory: string, kept: KeptFiles): void {
   const inUse = filesInUse(dataDirectory);
   for (const name of filesByKind(dataDirectory))
-    if (name.endsWith('.key') && !kept.has(name) && !inUse.includes(name)) rmSync(join(dataDirectory, name));
+    if (name.endsWith('.key') && !kept.has(name) && !inUse.includes(name))
+      removeEntry(join(dataDirectory, name));
 }
 
 export function restoreConfiguration(dataDirectory: string, kept: KeptFiles): void {
@@ -139,13 +136,13 @@ export function restoreConfiguration(dataDirectory: string, kept: KeptFiles): vo
 
 function replaceByLink(path: string, target: string): void {
   const temporary = `${path}.pgkeeper`;
-  rmSync(temporary, { force: true });
+  removeEntry(temporary);
   symlinkSync(target, temporary);
   const owner = statSync(dirname(path));
   if (process.getuid?.() === 0) lchownSync(temporary, owner.uid, owner.gid);
   // Only a folder cannot be replaced in one go.
-  if (!isLink(path) && existsSync(path) && statSync(path).isDirectory()) rmSync(path, { recursive: true });
-  renameSync(temporary, path);
+  if (!isLink(path) && existsSync(path) && statSync(path).isDirectory()) removeEntry(path);
+  moveEntry(temporary, path);
 }
 
 /**
@@ -157,22 +154,16 @@ export function replaceLinks(dataDirectory: string, kept: KeptFiles): void {
     if (file instanceof Uint8Array) continue;
     const path = join(dataDirectory, name);
     const content = contentOf(path);
-    if (content === null) rmSync(path, { force: true });
+    if (content === null) removeEntry(path);
     else replaceFile(path, content);
   }
 }
 
 /** Creates a folder, and any missing parents, with the owner of its parent. */
 export function makeFolder(path: string): void {
-  try {
-    statSync(path);
-    return;
-  } catch {
-    makeFolder(dirname(path));
-  }
-  mkdirSync(path, { mode: 0o700 });
-  const parent = statSync(dirname(path));
-  if (process.getuid?.() === 0) chownSync(path, parent.uid, parent.gid);
+  if (existsSync(path)) return;
+  makeFolder(dirname(path));
+  makeFolderAs(path, 0o700, statSync(dirname(path)));
 }
 
 function asideOf(dataDirectory: string): string {
@@ -196,7 +187,9 @@ export function keepAside(dataDirectory: string, kept: KeptFiles): void {
 }
 
 export function forgetAside(dataDirectory: string): void {
-  rmSync(asideOf(dataDirectory), { recursive: true, force: true });
+  // A set that is partly removed must not count as complete.
+  removeEntry(join(asideOf(dataDirectory), 'complete'));
+  removeEntry(asideOf(dataDirectory));
 }
 
 /**

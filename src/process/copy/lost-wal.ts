@@ -5,14 +5,15 @@
  */
 
 import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
-// Asynchronous, so that copying or removing a gigabyte does not block the worker.
-import { copyFile, rm } from 'node:fs/promises';
+// Asynchronous, so that copying a gigabyte does not block the worker.
+import { copyFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import type { LostWal } from '../../core/model/events.js';
 import { messageOf } from '../../text/error-text.js';
 import { readControlFile } from '../control-file.js';
 import { replaceFile } from '../files/durable.js';
+import { flushAsync, removeEntryAsync } from '../files/durable-async.js';
 import { makeFolder } from './kept-files.js';
 import { type History, ownHistory, partingOf, sourceHistory } from './timelines.js';
 import { historyFiles, type Segment, writtenSegments } from './wal-files.js';
@@ -125,6 +126,7 @@ async function copyInto(folder: string, path: string, name: string): Promise<voi
   // Create the file first, so that it gets the same owner and mode as the others in the folder.
   replaceFile(to, '');
   await copyFile(path, to, constants.COPYFILE_FICLONE);
+  await flushAsync(to);
 }
 
 /** Oldest first. */
@@ -159,7 +161,7 @@ async function makeRoom(all: string, mayStayBytes: number): Promise<void> {
   let sum = sizes.reduce((total, { bytes }) => total + bytes, 0);
   for (const { folder, bytes } of sizes) {
     if (sum <= mayStayBytes) return;
-    await rm(folder, { recursive: true, force: true });
+    await removeEntryAsync(folder);
     sum -= bytes;
   }
 }

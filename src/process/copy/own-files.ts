@@ -2,6 +2,7 @@
  * Carries a node's logs through a rewind or a copy, together with the stray entries that pg_rewind would fail
  * on. pg_rewind removes or overwrites every file, so these wait in a side folder while it runs.
  */
+
 import {
   chmod,
   copyFile,
@@ -11,12 +12,11 @@ import {
   mkdir,
   readdir,
   readlink,
-  rename,
-  rm,
   symlink,
   utimes,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { flushAsync, moveEntryAsync, removeEntryAsync } from '../files/durable-async.js';
 import { isServerData } from './data-layout.js';
 import { type KeptFiles, makeFolder } from './kept-files.js';
 import { oddFiles } from './odd-files.js';
@@ -46,7 +46,8 @@ export async function moveOwnFilesAside(
     } catch {
       if (logs.includes(path)) left.push(path);
       // A pipe cannot be copied to another file system, and pg_rewind would wait for ever to open it.
-      else if (!(await lstat(join(dataDirectory, path))).isFile()) await rm(join(dataDirectory, path));
+      else if (!(await lstat(join(dataDirectory, path))).isFile())
+        await removeEntryAsync(join(dataDirectory, path));
     }
   }
   return left;
@@ -57,7 +58,7 @@ async function moveAside(path: string, aside: string, name: string): Promise<voi
   const temporary = join(aside, incomplete);
   try {
     await duplicate(path, temporary, false);
-    await rename(temporary, join(aside, name));
+    await moveEntryAsync(temporary, join(aside, name));
   } finally {
     await remove(temporary);
   }
@@ -75,7 +76,8 @@ export async function moveOwnFilesBack(dataDirectory: string): Promise<void> {
     makeFolder(dirname(to));
     if (await renames(from, to)) continue;
     await duplicate(from, to, false);
-    await rename(from, join(aside, incomplete));
+    await flushAsync(dirname(to));
+    await moveEntryAsync(from, join(aside, incomplete));
     await remove(join(aside, incomplete));
   }
   await remove(aside);
@@ -92,11 +94,12 @@ export async function shareLogs(dataDirectory: string, copy: string, places: Log
   for (const path of logsIn(dataDirectory, places)) {
     makeFolder(dirname(join(copy, path)));
     await duplicate(join(dataDirectory, path), join(copy, path), true);
+    await flushAsync(dirname(join(copy, path)));
   }
 }
 
 function renames(from: string, to: string): Promise<boolean> {
-  return succeeds(rename(from, to));
+  return succeeds(moveEntryAsync(from, to));
 }
 
 function succeeds(work: Promise<void>): Promise<boolean> {
@@ -108,7 +111,7 @@ function succeeds(work: Promise<void>): Promise<boolean> {
 
 /** A mount point cannot be removed, only emptied. */
 async function remove(path: string): Promise<void> {
-  if (await succeeds(rm(path, { recursive: true, force: true }))) return;
+  if (await succeeds(removeEntryAsync(path))) return;
   for (const name of await readdir(path).catch(() => [])) await remove(join(path, name));
 }
 
@@ -130,4 +133,5 @@ async function duplicate(from: string, to: string, mayLink: boolean): Promise<vo
   if (stats.isSymbolicLink()) return;
   await chmod(to, stats.mode);
   await utimes(to, stats.atime, stats.mtime);
+  await flushAsync(to);
 }

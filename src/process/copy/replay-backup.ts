@@ -7,6 +7,7 @@
  * restore_command (P40, P41).
  */
 
+import { readUsersFile } from '../files/user-rights.js';
 import { randomBytes } from 'node:crypto';
 import { chownSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,8 +19,7 @@ import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { bytesAt } from '../bytes-at.js';
 import { settingLine } from '../configuration-change.js';
-import { replaceFile } from '../files/durable.js';
-import { readUsersFile } from '../files/user-rights.js';
+import { removeEntry, replaceFile } from '../files/durable.js';
 import { serverProcesses } from '../processes.js';
 import { type CommandResult, runProgram } from '../run-command.js';
 import { withProgramAccess } from '../secrets.js';
@@ -74,7 +74,7 @@ export async function replayBackup(folder: string, replay: Replay): Promise<void
       'clone_command restored a backup whose end is not in the WAL of the source, as after a failover during the backup; take a new backup',
     );
   replaceFile(autoConf, saved);
-  rmSync(join(folder, 'postmaster.opts'), { force: true });
+  removeEntry(join(folder, 'postmaster.opts'));
 }
 
 /** Writes the configuration of the temporary server into `home`, and returns the main file. */

@@ -1,14 +1,15 @@
 /** Examines the files that clone_command has restored, and prepares them for replay. */
 
-import { chmodSync, existsSync, readdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
+import { chmodSync, existsSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { hex8 } from '../../core/formats/timeline-history.js';
 import { changeConfiguration } from '../configuration-change.js';
 import { lastValue, readConfigurationFile } from '../configuration-file.js';
 import { readControlFile } from '../control-file.js';
-import { replaceFile } from '../files/durable.js';
+import { removeEntry, replaceFile } from '../files/durable.js';
+import { removeEntryAsync } from '../files/durable-async.js';
 import { textOf } from '../text-of.js';
 import { makeFolder } from './kept-files.js';
 import { tablespacesOf, walPlaceOf } from './outside-places.js';
@@ -73,8 +74,7 @@ export async function prepareBackup(
 ): Promise<string> {
   chmodSync(folder, 0o700);
   await placeWal(folder, walDirectory);
-  for (const name of ['recovery.signal', 'postmaster.pid', 'pg_replslot'])
-    rmSync(join(folder, name), { recursive: true, force: true });
+  for (const name of ['recovery.signal', 'postmaster.pid', 'pg_replslot']) removeEntry(join(folder, name));
   makeFolder(join(folder, 'pg_replslot'));
   replaceFile(join(folder, 'standby.signal'), '');
   writeHistory(join(folder, 'pg_wal'), history);
@@ -96,12 +96,12 @@ async function placeWal(folder: string, walDirectory: string | undefined): Promi
   if (walDirectory === undefined) return;
   for (const entry of readdirSync(wal, { withFileTypes: true }))
     if (entry.isFile()) replaceFile(join(walDirectory, entry.name), await readFile(join(wal, entry.name)));
-  await rm(wal, { recursive: true });
+  await removeEntryAsync(wal);
   symlinkSync(walDirectory, wal);
 }
 
 /** Recovery follows the newest history file that it finds, so only those of the source may be there. */
 function writeHistory(wal: string, { files }: SourceHistory): void {
-  for (const name of readdirSync(wal)) if (name.endsWith('.history')) rmSync(join(wal, name));
+  for (const name of readdirSync(wal)) if (name.endsWith('.history')) removeEntry(join(wal, name));
   for (const [timeline, text] of files) replaceFile(join(wal, `${hex8(timeline)}.history`), text);
 }

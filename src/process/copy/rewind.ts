@@ -3,7 +3,7 @@
  * being changed, and preserves the local configuration and logs.
  */
 
-import { existsSync, renameSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
@@ -14,7 +14,7 @@ import { configuredArchive } from '../archive/archive-command.js';
 import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
 import { lastValue } from '../configuration-file.js';
 import { readDataDirectory } from '../data-directory.js';
-import { replaceFile } from '../files/durable.js';
+import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { textOf } from '../text-of.js';
@@ -123,10 +123,10 @@ const pipeBoundMs = 10_000;
  */
 async function makePipe(path: string): Promise<boolean> {
   const temporary = `${path}.pgkeeper`;
-  rmSync(temporary, { force: true });
+  removeEntry(temporary);
   const options = { deadlineMs: pipeBoundMs, asOwnerOf: dirname(path) };
   const { ok } = await runProgram('mkfifo', ['-m', '600', temporary], options);
-  if (ok) renameSync(temporary, path);
+  if (ok) moveEntry(temporary, path);
   return ok;
 }
 
@@ -194,7 +194,7 @@ async function runWith(
     ...options,
   ];
   const folder = join(dataDirectory, telltale);
-  rmSync(folder, { recursive: true, force: true });
+  removeEntry(folder);
   const isChanged = () => existsSync(folder);
   const search = new AbortController();
   const timer = setTimeout(() => isChanged() || search.abort(), searchBoundMs);

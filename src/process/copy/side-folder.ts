@@ -2,9 +2,11 @@
  * A folder for files that must outlast a rewind or a copy. It lies beside the data directory. If the parent
  * of the data directory is not writable, it lies in /var/tmp, which outlasts a reboot.
  */
+
 import { createHash } from 'node:crypto';
 import { lchown, lstat, mkdir, stat } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
+import { flushAsync } from '../files/durable-async.js';
 import { besideOf } from './unfinished-data.js';
 
 export type SidePurpose = 'own-files' | 'pending-wal';
@@ -32,6 +34,8 @@ export async function makeSideFolder(dataDirectory: string, purpose: SidePurpose
     try {
       await mkdir(place, { mode: 0o700 });
       await giveToOwner(dataDirectory, place);
+      await flushAsync(place);
+      await flushAsync(dirname(place));
       return place;
     } catch (error) {
       failure ??= error;

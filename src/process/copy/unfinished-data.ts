@@ -6,18 +6,9 @@
  * only if the parent is not writable.
  */
 
-import {
-  existsSync,
-  lchownSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { replaceFile } from '../files/durable.js';
+import { flush, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 
 export interface Unfinished {
   readonly what: 'rewind' | 'copy';
@@ -59,11 +50,9 @@ export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
   const [beside, inside] = unfinishedPlaces(dataDirectory);
   const text = `${JSON.stringify(mark)}\n`;
   try {
-    replaceFile(beside, text);
-    if (mayLieBeside(dataDirectory)) return;
-    // In a folder owned by root, the server's user can then empty the marker, though not remove it.
-    const { uid, gid } = statSync(dataDirectory);
-    lchownSync(beside, uid, gid);
+    // In a folder owned by root, the server's user can empty a marker that it owns, though not remove it.
+    const { uid, gid } = statSync(mayLieBeside(dataDirectory) ? dirname(beside) : dataDirectory);
+    replaceFile(beside, text, { uid, gid });
   } catch {
     replaceFile(inside, text);
   }
@@ -72,9 +61,10 @@ export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
 export function clearUnfinished(dataDirectory: string): void {
   for (const place of unfinishedPlaces(dataDirectory)) {
     try {
-      rmSync(place, { force: true });
+      removeEntry(place);
     } catch {
-      writeFileSync(place, '');
+      truncateSync(place);
+      flush(place);
     }
   }
 }
@@ -95,7 +85,7 @@ export function finishSwap(dataDirectory: string): boolean {
   if (existsSync(dataDirectory)) return false;
   const [copy, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
   if (!existsSync(old)) return false;
-  renameSync(existsSync(join(copy, 'standby.signal')) ? copy : old, dataDirectory);
+  moveEntry(existsSync(join(copy, 'standby.signal')) ? copy : old, dataDirectory);
   return true;
 }
 

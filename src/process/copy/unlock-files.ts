@@ -2,8 +2,10 @@
  * Makes read-only files and folders writable for the time of a rewind or a copy. pg_rewind opens every file
  * that its source also has for writing, and gives up halfway if it cannot.
  */
-import { chmod, copyFile, lchown, lstat, rename, rmdir } from 'node:fs/promises';
+
+import { chmod, copyFile, lchown, lstat, rmdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { flushAsync, moveEntryAsync } from '../files/durable-async.js';
 import { type OddFile, oddFiles } from './odd-files.js';
 import { giveToOwner } from './side-folder.js';
 
@@ -59,7 +61,8 @@ async function unlock(dataDirectory: string, { path, stats, isForeign }: OddFile
   const temporary = `${full}.pgkeeper`;
   await copyFile(full, temporary);
   await chmod(temporary, 0o600 | (stats.mode & 0o100));
-  await rename(temporary, full);
+  await flushAsync(temporary);
+  await moveEntryAsync(temporary, full);
   return false;
 }
 

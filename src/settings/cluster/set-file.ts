@@ -4,7 +4,7 @@
  * the time of its change, so the file itself records what has been applied.
  */
 
-import { open, readFile, stat } from 'node:fs/promises';
+import { lstat, open, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { SettingRow } from '../../postgres/registry/cluster-settings.js';
 import { settingLine } from '../../process/configuration-change.js';
@@ -71,6 +71,16 @@ export async function writeSetFile(
   await replaceFileAsync(setFileOf(configFile), formatSetFile(lines), { uid, gid });
 }
 
+/** Release 0.3.0 gave the file the mode of postgresql.conf. Returns true if that had to be corrected. */
+export async function hideSetFile(dataDirectory: string, configFile: string): Promise<boolean> {
+  const path = setFileOf(configFile);
+  const found = await lstat(path).catch(() => null);
+  if (found?.isFile() !== true || (found.mode & 0o077) === 0) return false;
+  const { uid, gid } = await stat(dataDirectory);
+  await replaceFileAsync(path, await readFile(path), { uid, gid });
+  return true;
+}
+
 export function isIncludeLine(line: ReturnType<typeof parseLine>): boolean {
   return line?.name === 'include_if_exists' && line.value === setFileName;
 }
@@ -107,6 +117,8 @@ export async function removeOverrides(
       const name = parseLine(raw)?.name;
       if (name !== undefined && names.includes(name)) {
         await file.write('#', offset);
+        // Otherwise a power cut could leave the start of the line, with a quote that never ends.
+        await file.sync();
         await file.write(' '.repeat(raw.length - 1), offset + 1);
         removed.push(name);
       }

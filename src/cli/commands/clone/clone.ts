@@ -2,9 +2,10 @@
  * `pgkeeper clone`: makes a local data directory a standby of a running server. preparation.ts checks the
  * source and the target first. Old data is moved aside, and only after the copy is complete.
  */
-import { rmSync } from 'node:fs';
+
 import { targetOf } from '../../../postgres/client/connect.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
+import { removeEntry } from '../../../process/files/durable.js';
 import { CopyDisplay } from '../../standby/copy-display.js';
 import { KeptWal } from '../../standby/kept-wal.js';
 import { upstreamOf } from '../../standby/source.js';
@@ -75,6 +76,6 @@ function finish(
 
 function keepOrRemove(old: string | null, remove: boolean): string | null {
   if (old === null || !remove) return old;
-  rmSync(old, { recursive: true, force: true });
+  removeEntry(old);
   return null;
 }

@@ -3,9 +3,10 @@
  * are complete. An interruption therefore leaves nothing that looks like a data directory, and the directory
  * may be a mount point.
  */
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { endOrphans } from '../../../process/copy/unfinished-data.js';
+import { flush, moveEntry, removeEntry } from '../../../process/files/durable.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import { makeFolderFor, makePrivate, type ServerOwner } from './owner.js';
 
@@ -22,6 +23,7 @@ export function isVacant(dataDirectory: string): boolean {
 export function makeDataDirectory(owner: ServerOwner, dataDirectory: string): void {
   makeFolderFor(owner, dataDirectory);
   makePrivate(owner, dataDirectory);
+  flush(dataDirectory);
 }
 
 export async function createServer(
@@ -33,7 +35,7 @@ export async function createServer(
   const folder = join(dataDirectory, building);
   makeDataDirectory(owner, dataDirectory);
   endOrphans(folder);
-  rmSync(folder, { recursive: true, force: true });
+  removeEntry(folder);
   // In the C locale, initdb would choose SQL_ASCII.
   const locale = process.env['LC_ALL'] || process.env['LC_CTYPE'] || process.env['LANG'] || 'C';
   const encoding = locale === 'C' || locale === 'POSIX' ? ['--encoding=UTF8'] : [];
@@ -42,7 +44,7 @@ export async function createServer(
   const result = await runProgram(join(binDirectory, 'initdb'), args, options);
   if (!result.ok) throw new Error(describeFailure('initdb', result, initdbBoundMs));
   await configure(folder);
-  renameSync(folder, join(dataDirectory, built));
+  moveEntry(folder, join(dataDirectory, built));
   finishNewServer(dataDirectory);
 }
 
@@ -50,6 +52,6 @@ export async function createServer(
 export function finishNewServer(dataDirectory: string): void {
   const folder = join(dataDirectory, built);
   if (!existsSync(folder)) return;
-  for (const name of readdirSync(folder)) renameSync(join(folder, name), join(dataDirectory, name));
-  rmSync(folder, { recursive: true });
+  for (const name of readdirSync(folder)) moveEntry(join(folder, name), join(dataDirectory, name));
+  removeEntry(folder);
 }

@@ -1,7 +1,9 @@
 /** `pgkeeper uninstall`: saves the registry and its events before they are removed, and finds what stays elsewhere. */
+
 import { type FileHandle, open, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import pg from 'pg';
+import { flushAsync } from '../../../process/files/durable-async.js';
 import { connectingAs, isRoot, type ServerOwner } from './owner.js';
 
 const rowsAtOnce = 2000;
@@ -19,6 +21,7 @@ export async function saveRegistry(client: pg.Client, owner: ServerOwner, path: 
     await writeTables(client, file);
     await client.query('commit');
     await file.sync();
+    await flushAsync(dirname(path));
   } catch (error) {
     await connectingAs(owner, () => rm(path, { force: true }));
     throw error;

@@ -1,17 +1,9 @@
 /** Installs and removes the systemd units of a node. */
 
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmdirSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { basename, dirname, join } from 'node:path';
 import { readDataDirectory } from '../../../process/data-directory.js';
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../../process/files/durable.js';
 import { runningPostmaster } from '../../../process/log-file.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import {
@@ -157,11 +149,19 @@ export async function installServices(
   enabled: readonly string[] = [...files.keys()],
 ): Promise<void> {
   for (const [path, text] of files) {
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text, { mode: 0o644 });
+    makeFolder(dirname(path), 0o755);
+    replaceFile(path, text, { mode: 0o644 });
   }
   await systemctl('daemon-reload');
   await systemctl('enable', ...unitsAmong(enabled.filter((path) => /^\[Install]$/m.test(textOf(path)))));
+  flushUnitLinks();
+}
+
+/** systemctl does not flush the links that enable a unit. Without them, nothing starts after a power cut. */
+function flushUnitLinks(): void {
+  for (const name of readdirSync(unitFolder))
+    if (/\.(wants|requires)$/.test(name)) flush(join(unitFolder, name));
+  flush(unitFolder);
 }
 
 /** The names of the units among these files. A template is no unit that could be started. */
@@ -202,9 +202,9 @@ export function installedServices(dataDirectory: string): InstalledServices {
 
 export async function removeServices({ files, server }: InstalledServices): Promise<void> {
   const remove = (path: string): void => {
-    rmSync(path, { force: true });
+    removeEntry(path);
     const folder = dirname(path);
-    if (folder.endsWith('.d') && readdirSync(folder).length === 0) rmdirSync(folder);
+    if (folder.endsWith('.d') && readdirSync(folder).length === 0) removeEntry(folder);
   };
   // The server's drop-ins go first, because they would start the socket again. The worker's stays until the
   // worker has stopped, or systemd would leave its RuntimeDirectory behind.
@@ -214,7 +214,8 @@ export async function removeServices({ files, server }: InstalledServices): Prom
   for (const path of files.filter(isServers)) remove(path);
   await systemctl('daemon-reload');
   if (units.length > 0) await systemctl('disable', '--now', ...units);
+  flushUnitLinks();
   for (const path of files.filter((one) => !isServers(one))) remove(path);
-  if (server !== null) writeFileSync(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
+  if (server !== null) rewriteFile(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
   await systemctl('daemon-reload');
 }

@@ -3,13 +3,13 @@
  * cluster before its worker stops. In the other order, the guard would kill a master.
  */
 
-import { rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { disarmGate } from '../../../postgres/voting/gate-link.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import { dataPlaceOf } from '../../../process/data-directory.js';
+import { removeEntry } from '../../../process/files/durable.js';
 import { namesGate, preloadSetting } from '../../../process/gate-library.js';
 import { guardAnswers } from '../../../process/guard/guard-probe.js';
 import { reloadBySignal } from '../../../process/reload.js';
@@ -194,7 +194,7 @@ async function removeTraces(given: DataDirectory, hbaFile: string): Promise<void
       );
   removeFromAutoConf(directory.path, isOurs);
   editFile(hbaFile, (text) => withoutBlock(withoutSharedMarks(text), (line) => !line.startsWith('local ')));
-  for (const name of workerFiles) rmSync(join(directory.path, name), { force: true });
+  for (const name of workerFiles) removeEntry(join(directory.path, name));
   await reloadBySignal(directory.path);
 }
 
