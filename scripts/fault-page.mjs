@@ -42,6 +42,10 @@ iproute2, nftables, perl and a C compiler. It reports a missing tool and skips t
 The saturation case runs three busy loops for each processor, \`dd conv=fsync\` of 1.5 GB over and over, and \`pgbench -i -s 30\` and
 \`-c 32\` in turn. T is 3 s. It needs 12 GB in /var/tmp, and lasts for 60 s or for \`PGKEEPER_SATURATION_SECONDS\`.
 
+The power cuts use three nodes on loopback, with all files on one loop device. As soon as a command has returned, every process is
+killed, and the file system is shut down without writing its cache or its journal. Each file must then be as the command left it.
+No client writes during these cuts, so overlap is not measured.
+
 | column | meaning |
 |---|---|
 | lost | Acknowledged rows that the final master does not have. Must be 0 while synchronous replication is on. |
@@ -113,5 +117,5 @@ function predictionText(prediction) {
 function rowOf({ name, measured, events }) {
   if (measured === null) return `| ${name} | - | - | - | - | not run: ${events} |`;
   const { lost, overlapMs, silenceMs, promotions, prediction } = measured;
-  return `| ${name} | ${lost} | ${Math.round(overlapMs)} | ${Math.round(silenceMs)} | ${promotions} | ${predictionText(prediction)} |`;
+  return `| ${name} | ${lost} | ${overlapMs === undefined ? '-' : Math.round(overlapMs)} | ${Math.round(silenceMs)} | ${promotions} | ${predictionText(prediction)} |`;
 }

@@ -36,7 +36,7 @@ const paceOf = measurePace();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
-  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks double-faults sync-off gate one-address'.split(
+  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks power-cuts double-faults sync-off gate one-address'.split(
     ' ',
   );
 const place = ({ name }) => [...order, basename(name)].indexOf(basename(name));

@@ -10,7 +10,7 @@ export interface FaultRecord {
   readonly suite: string;
   readonly name: string;
   /** Null if the case did not run. `events` then gives the reason. */
-  readonly measured: Measured | null;
+  readonly measured: Measured | Omit<Measured, 'overlapMs'> | null;
   readonly events: string;
   /** The individual events, for investigating an unexpected result. */
   readonly told?: readonly ToldEvent[];

@@ -63,8 +63,8 @@ export async function takenOver(scene: FaultScene, codes: Expected['codes']): Pr
 }
 
 /** `npm test` runs a part of the suite, `npm run faults` all of it. */
-const quickOnly = process.env['PGKEEPER_FAULTS'] === 'quick';
-const partOfName = process.env['PGKEEPER_FAULT_CASE'] ?? '';
+export const quickOnly = process.env['PGKEEPER_FAULTS'] === 'quick';
+export const partOfName = process.env['PGKEEPER_FAULT_CASE'] ?? '';
 const eventsBoundMs = 15_000;
 
 export function faultSuite(title: string, options: SceneOptions, declare: (step: Case) => void): void {

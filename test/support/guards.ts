@@ -25,7 +25,11 @@ export function guardsIn(folder: string): readonly number[] {
 
 /** Call after the worker has exited. A standby's guard may exit by itself at the same moment. */
 export function killGuards(node: TestNode): void {
-  for (const pid of guardsOf(node)) {
+  killGuardsIn(node.server.folder);
+}
+
+export function killGuardsIn(folder: string): void {
+  for (const pid of guardsIn(folder)) {
     try {
       process.kill(pid, 'SIGKILL');
     } catch (error) {

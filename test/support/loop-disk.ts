@@ -1,4 +1,4 @@
-/** A file system on a loop device that a test can freeze, slow down and fill. Needs root. */
+/** A file system on a loop device that a test can freeze, slow down, fill and cut off from power. Needs root. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,9 +22,28 @@ const longestFreezeS = 120;
 const run = (program: string, ...args: readonly string[]) =>
   execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' }).trim();
 
-export function whyNoLoopDisks(): string | null {
+export type FileSystem = 'ext4' | 'xfs';
+
+/** Nothing is left for the kernel to write in the background, and nothing is reserved for root. */
+const formatOptions: Readonly<Record<FileSystem, readonly string[]>> = {
+  ext4: ['-m', '0', '-E', 'lazy_itable_init=0,lazy_journal_init=0'],
+  xfs: [],
+};
+
+/**
+ * The shutdown ioctl of ext4 and XFS, with the flag that writes neither data nor journal. It hits the file
+ * system of the open folder, so that folder must be on the given device.
+ */
+const shutdownScript = `open(my $folder, '<', $ARGV[0]) or die "$ARGV[0]: $!";
+  (stat $folder)[0] == $ARGV[1] or die "$ARGV[0] is on another device";
+  my $flags = pack('L', 2);
+  ioctl($folder, 0x8004587D, $flags) or die "shutdown: $!";`;
+
+export function whyNoLoopDisks(fileSystem: FileSystem = 'ext4'): string | null {
   if (process.getuid?.() !== 0 || !existsSync('/dev/loop-control')) return 'loop devices need root on Linux';
-  const missing = ['mkfs.ext4', 'fsfreeze', 'findmnt'].find((name) => spawnSync(name, ['-V']).error);
+  const missing = [`mkfs.${fileSystem}`, 'fsfreeze', 'findmnt', 'perl'].find(
+    (name) => spawnSync(name, ['-V']).error,
+  );
   return missing === undefined ? null : `${missing} is not installed`;
 }
 
@@ -38,17 +57,17 @@ export class LoopDisk {
   readonly #cgroup = join(blkio, `pgkeeper-test-${process.pid}`);
 
   /** Makes the directory and mounts the disk there, owned like the parent directory. */
-  constructor(path: string, sizeMb: number) {
+  constructor(path: string, sizeMb: number, fileSystem: FileSystem = 'ext4') {
     this.path = path;
     this.#image = `${path}.image`;
     mkdirSync(path);
     run('truncate', '-s', `${sizeMb}M`, this.#image);
-    // Nothing is left for the kernel to write in the background, and nothing is reserved for root.
-    run('mkfs.ext4', '-q', '-m', '0', '-E', 'lazy_itable_init=0,lazy_journal_init=0', this.#image);
+    run(`mkfs.${fileSystem}`, '-q', ...formatOptions[fileSystem], this.#image);
     run('mount', '-o', 'loop', this.#image, path);
     const { uid, gid } = statSync(dirname(path));
     chownSync(path, uid, gid);
-    rmdirSync(join(path, 'lost+found'));
+    if (fileSystem === 'ext4') rmdirSync(join(path, 'lost+found'));
+    run('sync', '--file-system', path);
   }
 
   /** MAJOR:MINOR, or null unless this image is mounted at the path. */
@@ -110,6 +129,17 @@ export class LoopDisk {
       await until('the cgroup is removed', () => this.#removeCgroup());
       rmSync(bulk);
     }
+  }
+
+  /** Loses all that was not flushed, and mounts the disk again. Every process that used it must have been killed. */
+  async cutPower(): Promise<void> {
+    const { dev } = statSync(this.path);
+    // On a plain directory, the ioctl would shut down the file system around it.
+    assert.notEqual(this.#device(), null, `${this.path} is not the mount point of this loop disk`);
+    assert.notEqual(dev, statSync(dirname(this.path)).dev, `${this.path} is on the disk of its parent`);
+    run('perl', '-e', shutdownScript, this.path, String(dev));
+    await until(`${this.path} is unmounted`, () => spawnSync('umount', [this.path]).status === 0);
+    run('mount', '-o', 'loop', this.#image, this.path);
   }
 
   #removeCgroup(): boolean {

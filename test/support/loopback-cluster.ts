@@ -16,13 +16,22 @@ export async function succeeds(outcome: Promise<Outcome>): Promise<Outcome> {
 }
 
 export class LoopbackCluster {
-  readonly folder = setupFolder();
-  readonly n1 = new SetupHost(this.folder, 'n1');
-  readonly n2 = new SetupHost(this.folder, 'n2');
-  readonly n3 = new SetupHost(this.folder, 'n3');
-  readonly hosts = [this.n1, this.n2, this.n3];
-  readonly #passfile = join(this.folder, 'secret', 'pgpass');
+  readonly folder: string;
+  readonly n1: SetupHost;
+  readonly n2: SetupHost;
+  readonly n3: SetupHost;
+  readonly hosts: readonly SetupHost[];
+  readonly #passfile: string;
   readonly #ports = new Map<SetupHost, number>();
+
+  constructor(folder = setupFolder()) {
+    this.folder = folder;
+    this.n1 = new SetupHost(folder, 'n1');
+    this.n2 = new SetupHost(folder, 'n2');
+    this.n3 = new SetupHost(folder, 'n3');
+    this.hosts = [this.n1, this.n2, this.n3];
+    this.#passfile = join(folder, 'secret', 'pgpass');
+  }
 
   portOf(host: SetupHost): number {
     return this.#ports.get(host) ?? assert.fail(`${host.name} has no port yet`);

@@ -2,6 +2,7 @@
 import { type StdioOptions, spawn } from 'node:child_process';
 import {
   chownSync,
+  closeSync,
   existsSync,
   mkdtempSync,
   openSync,
@@ -9,6 +10,7 @@ import {
   readFileSync,
   rmdirSync,
   rmSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -22,7 +24,7 @@ import { endAllProcesses } from '../../src/process/processes.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { textOf } from '../../src/process/text-of.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
-import { guardsIn } from './guards.js';
+import { guardsIn, killGuardsIn } from './guards.js';
 
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] || null);
 export const keepalive = `pg_keeper.keepalive_time=${process.env['PGKEEPER_TEST_KEEPALIVE_MS'] ?? 1000}ms`;
@@ -73,6 +75,7 @@ export class SetupHost {
       ...shortUpkeep,
       TESTBED_NODE: this.data,
     });
+    closeSync(log);
   }
 
   get workerRuns(): boolean {
@@ -113,6 +116,27 @@ export class SetupHost {
 
   crash(): Promise<boolean> {
     return endAllProcesses(this.data, 10_000);
+  }
+
+  /** Kills worker, guard and server. */
+  async switchOff(): Promise<void> {
+    this.#worker?.kill('SIGKILL');
+    killGuardsIn(this.data);
+    await this.crash();
+  }
+
+  /** Starts the server as its unit would in a new boot. */
+  async boot(): Promise<void> {
+    const mark = join(this.data, 'pgkeeper.boot');
+    if (existsSync(mark))
+      writeFileSync(mark, JSON.stringify({ ...JSON.parse(textOf(mark)), boot: 'the one before' }));
+    const fenced = await this.run(['fence-after-boot', '-D', this.data]);
+    if (fenced.code !== 0) throw new Error(fenced.err);
+    const log = `${this.data}.start.log`;
+    const args = ['start', '--wait', '-D', this.data, '-l', log];
+    const options = { deadlineMs: 90_000, asOwnerOf: this.data };
+    const { ok, output } = await runProgram(join(installation.binDirectory, 'pg_ctl'), args, options);
+    if (!ok) throw new Error(`${output}\n${textOf(log)}`);
   }
 
   async remove(): Promise<void> {

@@ -1,14 +1,38 @@
 /** Turns the settings of `pgkeeper set` into plain lines of postgresql.conf, for a node that leaves pgkeeper. */
 
-import { join } from 'node:path';
+import { readUsersFile } from '../../process/files/user-rights.js';
+import { stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { removeEntryAsync, rewriteFileAsync } from '../../process/files/durable-async.js';
-import { readUsersFile } from '../../process/files/user-rights.js';
+import { removeEntryAsync, replaceFileAsync, rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { reportFileName } from './report.js';
 import { isIncludeLine, parseSetFile, setFileOf, textIfThere } from './set-file.js';
+
+const privateFileName = 'postgresql.secrets.conf';
+/** Commands, conninfos and the settings of extensions. */
+const mayHoldSecret = /_command$|_conninfo$|\./;
+
+/** If others can read postgresql.conf, the values that may hold a secret go into a file that it includes. */
+async function linesInPlace(configFile: string): Promise<readonly string[]> {
+  const values = parseSetFile(await textIfThere(setFileOf(configFile))).flatMap(({ name, value }) =>
+    value === null ? [] : [{ name, line: settingLine(name, value) }],
+  );
+  const isOpen = ((await stat(configFile)).mode & 0o044) !== 0;
+  const hidden = values.filter(({ name }) => isOpen && mayHoldSecret.test(name));
+  const shown = values.filter((one) => !hidden.includes(one)).map(({ line }) => line);
+  if (hidden.length === 0) return shown;
+  const file = join(dirname(configFile), privateFileName);
+  const { uid, gid } = await stat(setFileOf(configFile));
+  // The file may be there from an earlier time in a cluster. The last line of a name wins.
+  const earlier = (await textIfThere(file)).split('\n').filter((line) => line !== '');
+  const added = hidden.map(({ line }) => line);
+  const all = [...earlier.filter((line) => !added.includes(line)), ...added];
+  await replaceFileAsync(file, `${all.join('\n')}\n`, { uid, gid });
+  return [...shown, settingLine('include', privateFileName)];
+}
 
 /**
  * The values take the place of the include line, so the same ones stay in force and no reload is needed. The
@@ -21,9 +45,7 @@ export async function keepAsPlainSettings({
   const lines = textOfBytes(readUsersFile(configFile)).split('\n');
   const last = lines.findLastIndex((raw) => isIncludeLine(parseLine(raw)));
   if (last >= 0) {
-    const values = parseSetFile(await textIfThere(setFileOf(configFile))).flatMap(({ name, value }) =>
-      value === null ? [] : [settingLine(name, value)],
-    );
+    const values = await linesInPlace(configFile);
     const plain = lines.flatMap((raw, at) =>
       at === last ? values : isIncludeLine(parseLine(raw)) ? [] : [raw],
     );

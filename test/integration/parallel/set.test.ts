@@ -1,5 +1,8 @@
 /** `pgkeeper set`, the settings that `check` compares, and the pending restart in `status`, on one cluster. */
+
 import assert from 'node:assert/strict';
+import { chmodSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import type { SettingOutcome } from '../../../src/cli/commands/set/outcome.js';
 import type { ClusterStatus } from '../../../src/cli/diagnosis/cluster-status.js';
@@ -74,6 +77,16 @@ describe('pgkeeper set', { concurrency: false }, () => {
       names.map(() => ['shared_buffers']),
     );
     assert.ok(status.warnings.some((text) => text.startsWith('n2 has a pending restart for shared_buffers')));
+  });
+
+  step('a worker takes the read rights off the set file that release 0.3.0 wrote', async () => {
+    const { server } = three.node('n3');
+    const file = join(server.dataDirectory, 'pgkeeper.set.conf');
+    const isPrivate = () => (statSync(file).mode & 0o777) === 0o600;
+    assert.ok(isPrivate());
+    chmodSync(file, 0o644);
+    await server.query('select pg_reload_conf()');
+    await until('the file is private again', isPrivate);
   });
 
   step('one bad value refuses the whole change', async () => {

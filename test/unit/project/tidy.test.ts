@@ -151,3 +151,75 @@ test('nothing silences the compiler', () => {
   for (const { path, text } of [...source, ...tests])
     assert.doesNotMatch(text, /\/\/ *@ts-\w|biome-ignore lint\/suspicious/, path);
 });
+
+/** What node:fs has for reading. Every other name counts as a write. */
+const reads =
+  /^(constants|createReadStream|(access|close|exists|[fl]?stat|statfs|opendir|read|readdir|readFile|readlink|realpath)(Sync)?)$/;
+
+/** The writes of node:fs that a file imports, without the ending Sync. `open` counts unless it only reads. */
+function writesOf(text: string): string {
+  const imports = [...text.matchAll(/^import (?!type )([^;]*?) from '(?:node:)?fs(?:\/promises)?'/gm)];
+  const opensToWrite = /\bopen(Sync)?\((?:[^(),]|\([^()]*\))*,(?! 'r'\))/.test(text);
+  const names = imports
+    .flatMap(([, list = '']) => list.replace(/[{}]/g, '').split(','))
+    .map((name) => name.trim().split(' as ')[0] ?? '')
+    .filter((name) => name !== '' && !name.startsWith('type ') && !reads.test(name))
+    .map((name) => name.replace(/Sync$/, ''))
+    .filter((name) => name !== 'open' || opensToWrite);
+  return [...new Set(names)].sort().join(' ');
+}
+
+/** The files that write without src/process/files, and with what. */
+const otherWrites: Readonly<Record<string, string>> = {
+  // These write nothing that is needed after a boot.
+  'src/cli/commands/setup/install-units.ts': 'mkdir rm writeFile',
+  'src/cli/commands/setup/server-settings.ts': 'mkdtemp rm writeFile',
+  'src/cli/terminal/password-prompt.ts': 'open',
+  'src/postgres/client/server-stream.ts': 'appendFile',
+  'src/process/archive/archive-pending.ts': 'rm symlink',
+  'src/process/copy/replay-backup.ts': 'chown mkdtemp rm',
+  'src/process/secrets.ts': 'chown mkdtemp rm writeFile',
+  'src/process/start-traces.ts': 'rm',
+  'src/process/systemd/server-unit.ts': 'rm writeFile',
+  'src/settings/cluster/scratch-directory.ts': 'chown copyFile mkdir mkdtemp rm writeFile',
+  // A kill or a stop must not wait for the disk. The fence flushes standby.signal afterwards.
+  'src/process/configuration-change.ts': 'fchown open',
+  // These fill a copy, which is flushed as a whole before it counts.
+  'src/process/copy/backup-functions.ts': 'chown ftruncate open write',
+  'src/process/copy/fill-copy.ts': 'symlink',
+  'src/process/copy/outside-places.ts': 'rm rmdir',
+  'src/process/copy/restored-backup.ts': 'chmod symlink',
+  // These change a file in place, copy a large one, or make a link. They flush by themselves.
+  'src/cli/commands/setup/new-server.ts': 'chmod',
+  'src/cli/commands/setup/saved-registry.ts': 'open rm',
+  'src/process/archive/pending-wal.ts': 'copyFile rm rmdir writeFile',
+  'src/process/clean-stop.ts': 'rm',
+  'src/process/copy/kept-files.ts': 'lchown symlink',
+  'src/process/copy/lost-wal.ts': 'copyFile',
+  'src/process/copy/own-files.ts': 'chmod copyFile lchown link mkdir symlink utimes',
+  'src/process/copy/side-folder.ts': 'lchown mkdir',
+  'src/process/copy/unfinished-data.ts': 'truncate',
+  'src/process/copy/unlock-files.ts': 'chmod copyFile lchown rmdir',
+  'src/settings/cluster/set-file.ts': 'open',
+  // These change only an owner. A flushed write in the same folder follows.
+  'src/cli/commands/setup/owner.ts': 'chown',
+  'src/cli/commands/setup/password.ts': 'lchown',
+};
+
+test('whatever must survive a power cut is written through src/process/files', () => {
+  const found = source
+    .filter(({ path }) => !/^src\/(process\/files|testbed)\//.test(path))
+    .flatMap(({ path, text }) =>
+      writesOf(text)
+        .split(' ')
+        .filter((name) => name !== '' && !otherWrites[path]?.split(' ').includes(name))
+        .map((name) => `${path} uses ${name}`),
+    );
+  assert.deepEqual(found, []);
+  for (const path of Object.keys(otherWrites))
+    assert.notEqual(
+      writesOf(source.find((one) => one.path === path)?.text ?? ''),
+      '',
+      `${path} writes nothing`,
+    );
+});

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import {
   appendFileSync,
+  chmodSync,
   existsSync,
   mkdtempSync,
   readFileSync,
@@ -18,6 +19,7 @@ import { keepAsPlainSettings } from '../../../src/settings/cluster/plain-setting
 import { parseReport } from '../../../src/settings/cluster/report.js';
 import {
   formatSetFile,
+  hideSetFile,
   includeSetFile,
   parseSetFile,
   removeOverrides,
@@ -88,6 +90,36 @@ test('the include line is added once, and again when a change must win over late
   appendFileSync(config, 'work_mem = 3MB\n');
   assert.deepEqual([await includeSetFile(config, false), inForce()], [false, '3MB']);
   assert.deepEqual([await includeSetFile(config, true), inForce()], [true, '2MB']);
+});
+
+test('the set file of release 0.3.0 gets mode 0600, and keeps its lines', async () => {
+  const path = mkdtempSync(join(folder, 'old-'));
+  const configFile = join(path, 'postgresql.conf');
+  assert.equal(await hideSetFile(path, configFile), false);
+  writeFileSync(setFileOf(configFile), "work_mem = '2MB'\n");
+  chmodSync(setFileOf(configFile), 0o644);
+  assert.deepEqual([await hideSetFile(path, configFile), await hideSetFile(path, configFile)], [true, false]);
+  assert.equal(statSync(setFileOf(configFile)).mode & 0o777, 0o600);
+  assert.equal(readFileSync(setFileOf(configFile), 'utf8'), "work_mem = '2MB'\n");
+});
+
+test('a node that leaves pgkeeper puts no secret into a postgresql.conf that others can read', async () => {
+  const path = mkdtempSync(join(folder, 'secret-'));
+  const configFile = join(path, 'postgresql.conf');
+  const values = { work_mem: '2MB', archive_command: 'push --cipher-pass=sesame %p', 'app.key': 'sesame' };
+  writeFileSync(configFile, '');
+  chmodSync(configFile, 0o644);
+  await writeSetFile(
+    path,
+    configFile,
+    Object.entries(values).map(([name, value]) => ({ name, value, setAt: later })),
+  );
+  await includeSetFile(configFile, true);
+  for (let run = 0; run < 2; run++) await keepAsPlainSettings({ path, configFile });
+  const { entries } = readConfigurationFile(configFile);
+  assert.deepEqual(Object.fromEntries(entries.map(({ name, value }) => [name, value])), values);
+  for (const { path: file, value } of entries)
+    assert.equal(statSync(file).mode & 0o777, value.includes('sesame') ? 0o600 : 0o644);
 });
 
 test('a node that leaves pgkeeper keeps the values as plain lines', async () => {

@@ -114,11 +114,12 @@ export function writeSettings(configFile: string, dataDirectory: string, setting
 }
 
 /** Writes the file of `pgkeeper set` if it is missing. The worker adds the time of each change later. */
-export function writeSetFile(configFile: string, settings: SettingValues): void {
+export function writeSetFile(configFile: string, dataDirectory: string, settings: SettingValues): void {
   const lines = Object.entries(settings).map(([name, value]) => ({ name, value, setAt: '' }));
   if (lines.length === 0 || existsSync(setFileOf(configFile))) return;
   editFile(configFile, (text) => (text.includes(includeLine) ? text : `${text}${includeLine}\n`));
-  editFile(setFileOf(configFile), () => formatSetFile(lines));
+  const { uid, gid } = statSync(dataDirectory);
+  replaceFile(setFileOf(configFile), bytesOfText(formatSetFile(lines)), { uid, gid });
 }
 
 export function removeFromAutoConf(dataDirectory: string, isRemoved: (name: string) => boolean): void {
