@@ -1,8 +1,10 @@
 /** A power cut that loses the page cache, right after each command that writes files. All nodes share one disk. */
+
 import assert from 'node:assert/strict';
 import { chmodSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { flush } from '../../src/process/files/durable.js';
 import { until } from '../../src/testbed/until.js';
 import { keepRecord } from '../support/fault-record.js';
 import { facts } from '../support/fault-scene.js';
@@ -48,7 +50,9 @@ const steps: readonly Step[] = [
       await succeeds(cluster.init());
       nodes.push(cluster.n1);
       // As in Debian's layout.
-      chmodSync(join(cluster.n1.data, 'postgresql.conf'), 0o644);
+      const file = join(cluster.n1.data, 'postgresql.conf');
+      chmodSync(file, 0o644);
+      flush(file);
     },
   },
   joining('n2'),
@@ -158,11 +162,13 @@ function cutsOn(fileSystem: FileSystem): void {
   }
   describe(suite, { concurrency: false }, () => {
     let scene: PowerScene;
+    let hasFailed = false;
     before(() => {
       scene = new PowerScene(fileSystem);
     });
     after(() => scene?.remove());
     const take = async (step: Step): Promise<void> => {
+      assert.ok(!hasFailed, 'an earlier step has failed');
       await step.run(scene);
       if (!cut.includes(step)) return scene.settle();
       const measured = await scene.cutPower(async () => (step.start ? step.start(scene) : scene.boot()));
@@ -173,6 +179,8 @@ function cutsOn(fileSystem: FileSystem): void {
     for (const step of chosen.slice(0, chosen.findLastIndex((one) => cut.includes(one)) + 1))
       test(cut.includes(step) ? nameOf(step) : step.command, () =>
         take(step).catch((error: unknown) => {
+          if (hasFailed) throw error;
+          hasFailed = true;
           throw withLogs(error, scene.cluster.hosts.map((host) => host.workerLog).join(''));
         }),
       );

@@ -1,4 +1,5 @@
 /** A host on which tests run `init`, `join` and `uninstall` as a user would, and which they can clean up. */
+
 import { type StdioOptions, spawn } from 'node:child_process';
 import {
   chownSync,
@@ -22,6 +23,7 @@ import { ownerOfServers } from '../../src/process/default-owner.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { endAllProcesses } from '../../src/process/processes.js';
 import { runProgram } from '../../src/process/run-command.js';
+import { removeStaleLocks } from '../../src/process/start-traces.js';
 import { textOf } from '../../src/process/text-of.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
 import { guardsIn, killGuardsIn } from './guards.js';
@@ -122,11 +124,13 @@ export class SetupHost {
   async switchOff(): Promise<void> {
     this.#worker?.kill('SIGKILL');
     killGuardsIn(this.data);
-    await this.crash();
+    if (existsSync(this.data)) await this.crash();
   }
 
   /** Starts the server as its unit would in a new boot. */
   async boot(): Promise<void> {
+    // The killed postmaster may still be a zombie, which no real boot has.
+    removeStaleLocks(this.data);
     const mark = join(this.data, 'pgkeeper.boot');
     if (existsSync(mark))
       writeFileSync(mark, JSON.stringify({ ...JSON.parse(textOf(mark)), boot: 'the one before' }));
