@@ -119,7 +119,7 @@ const steps: readonly Step[] = [
       await standby.switchOff();
       await standby.boot();
       await standby.promote();
-      await standby.query('create table diverged ()').catch(() => undefined);
+      await standby.query('set synchronous_commit = local; create table diverged ()');
       await master.query('checkpoint');
       await succeeds(standby.run(['rejoin', '-D', standby.data]));
     },

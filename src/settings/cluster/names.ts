@@ -90,6 +90,12 @@ export function hasPassword(value: string): boolean {
   return /(password|secret_access_key)\s*=\s*['"]?[^\s'"$`]|:\/\/[^/@\s]*:[^/@\s$`][^/@\s]*@/i.test(value);
 }
 
+/** Shell commands, passwords in a conninfo, and the settings of other extensions. */
+export function mayHoldSecret([name, value]: readonly [string, string]): boolean {
+  if (name.endsWith('conninfo')) return /password|:\/\//.test(value);
+  return /_command$|^pg_keeper\.pgbouncer$|^(?!pg_keeper\.).*\./.test(name);
+}
+
 /** The problems that need no server to be found. */
 export function changeProblems(changes: Readonly<Record<string, string | null>>): readonly string[] {
   return Object.entries(changes).flatMap(

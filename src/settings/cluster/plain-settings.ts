@@ -8,20 +8,19 @@ import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { removeEntryAsync, replaceFileAsync, rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
+import { mayHoldSecret } from './names.js';
 import { reportFileName } from './report.js';
 import { isIncludeLine, parseSetFile, setFileOf, textIfThere } from './set-file.js';
 
 const privateFileName = 'postgresql.secrets.conf';
-/** Commands, conninfos and the settings of extensions. */
-const mayHoldSecret = /_command$|_conninfo$|\./;
 
 /** If others can read postgresql.conf, the values that may hold a secret go into a file that it includes. */
 async function linesInPlace(configFile: string): Promise<readonly string[]> {
   const values = parseSetFile(await textIfThere(setFileOf(configFile))).flatMap(({ name, value }) =>
-    value === null ? [] : [{ name, line: settingLine(name, value) }],
+    value === null ? [] : [{ isSecret: mayHoldSecret([name, value]), line: settingLine(name, value) }],
   );
   const isOpen = ((await stat(configFile)).mode & 0o044) !== 0;
-  const hidden = values.filter(({ name }) => isOpen && mayHoldSecret.test(name));
+  const hidden = values.filter(({ isSecret }) => isOpen && isSecret);
   const shown = values.filter((one) => !hidden.includes(one)).map(({ line }) => line);
   if (hidden.length === 0) return shown;
   const file = join(dirname(configFile), privateFileName);

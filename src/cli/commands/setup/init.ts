@@ -1,12 +1,11 @@
 /** `pgkeeper init`: makes the first node, from an empty directory or from a running master. */
 
-import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { grantsFor } from '../../../postgres/registry/grants.js';
 import { migrateUp } from '../../../postgres/registry/migrations.js';
-import { replaceFile } from '../../../process/files/durable.js';
+import { removeEntry, replaceFile } from '../../../process/files/durable.js';
 import type { Session } from '../../connection/session.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
@@ -77,7 +76,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
           makeSocketFolder(login.owner, settings);
           const problems = await startProblems(ready.trial, folder);
           if (problems.length > 0) {
-            rmSync(folder, { recursive: true });
+            removeEntry(folder);
             throw refusal(exitCodes.usage, problems);
           }
           replaceFile(join(folder, 'pg_hba.conf'), newServerRules(networks));

@@ -49,7 +49,7 @@ export function configure(ready: PreparedJoin, name: string, folder: string): vo
     ...(copies ? ownPaths(ready, present) : {}),
     ...ready.settings,
   });
-  writeSetFile(configFile, clusterSettings(source.settings));
+  writeSetFile(configFile, folder, clusterSettings(source.settings));
   dropMissingGate(folder, server.binDirectory, settingsInFiles(folder, configFile));
   // A registered node's primary_conninfo is its worker's.
   if (isRegistered && !copies) return;

@@ -11,6 +11,7 @@ import { bytesOfText } from '../../../process/raw-text.js';
 import { runProgram } from '../../../process/run-command.js';
 import { textOf } from '../../../process/text-of.js';
 import { judge } from '../../../settings/check.js';
+import { mayHoldSecret } from '../../../settings/cluster/names.js';
 import { formatSetFile, includeLine, setFileOf } from '../../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../../settings/sources.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
@@ -68,12 +69,6 @@ export function socketFolder(owner: ServerOwner, dataDirectory: string, name: st
 const privateFileName = 'pgkeeper.private.conf';
 
 const privateFileOf = (configFile: string): string => join(dirname(configFile), privateFileName);
-
-/** Shell commands, passwords in a conninfo, and the settings of other extensions. */
-function mayHoldSecret([name, value]: readonly [string, string]): boolean {
-  if (name.endsWith('conninfo')) return /password|:\/\//.test(value);
-  return /_command$|^pg_keeper\.pgbouncer$|^(?!pg_keeper\.).*\./.test(name);
-}
 
 /** The settings in the block of an earlier run. Null if the file has no block. */
 export function settingsInBlock(configFile: string): SettingValues | null {
