@@ -120,6 +120,7 @@ const steps: readonly Step[] = [
       await standby.boot();
       await standby.promote();
       await standby.query('set synchronous_commit = local; create table diverged ()');
+      await standby.crash();
       await master.query('checkpoint');
       await succeeds(standby.run(['rejoin', '-D', standby.data]));
     },
