@@ -3,7 +3,6 @@
  * backup would replace them by the source's, with its port, name and addresses.
  */
 
-import { readUsersFile } from '../files/user-rights.js';
 import {
   type Dirent,
   existsSync,
@@ -18,6 +17,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { authenticationFilesHere } from '../authentication-files.js';
 import { readDataDirectory } from '../data-directory.js';
 import { makeFolder as makeFolderAs, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
+import { readUsersFile } from '../files/user-rights.js';
 import { endAllProcesses } from '../processes.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';

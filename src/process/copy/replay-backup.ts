@@ -7,7 +7,6 @@
  * restore_command (P40, P41).
  */
 
-import { readUsersFile } from '../files/user-rights.js';
 import { randomBytes } from 'node:crypto';
 import { chownSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,6 +19,7 @@ import { KeptSession } from '../../postgres/client/kept-session.js';
 import { bytesAt } from '../bytes-at.js';
 import { settingLine } from '../configuration-change.js';
 import { removeEntry, replaceFile } from '../files/durable.js';
+import { readUsersFile } from '../files/user-rights.js';
 import { serverProcesses } from '../processes.js';
 import { type CommandResult, runProgram } from '../run-command.js';
 import { withProgramAccess } from '../secrets.js';

@@ -10,6 +10,7 @@ import type { SettingRow } from '../../postgres/registry/cluster-settings.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import { extendFileAsync, replaceFileAsync } from '../../process/files/durable-async.js';
+import { readUsersFile } from '../../process/files/user-rights.js';
 
 export const setFileName = 'pgkeeper.set.conf';
 export const includeLine = `include_if_exists = '${setFileName}'  # written by pgkeeper set; keep this line last`;
@@ -77,7 +78,7 @@ export async function hideSetFile(dataDirectory: string, configFile: string): Pr
   const found = await lstat(path).catch(() => null);
   if (found?.isFile() !== true || (found.mode & 0o077) === 0) return false;
   const { uid, gid } = await stat(dataDirectory);
-  await replaceFileAsync(path, await readFile(path), { uid, gid });
+  await replaceFileAsync(path, readUsersFile(path), { uid, gid });
   return true;
 }
 

@@ -190,7 +190,6 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/copy/outside-places.ts': 'rm rmdir',
   'src/process/copy/restored-backup.ts': 'chmod symlink',
   // These change a file in place, copy a large one, or make a link. They flush by themselves.
-  'src/cli/commands/setup/new-server.ts': 'chmod',
   'src/cli/commands/setup/saved-registry.ts': 'open rm',
   'src/process/archive/pending-wal.ts': 'copyFile rm rmdir writeFile',
   'src/process/clean-stop.ts': 'rm',
@@ -201,8 +200,8 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/copy/unfinished-data.ts': 'truncate',
   'src/process/copy/unlock-files.ts': 'chmod copyFile lchown rmdir',
   'src/settings/cluster/set-file.ts': 'open',
-  // These change only an owner. A flushed write in the same folder follows.
-  'src/cli/commands/setup/owner.ts': 'chown',
+  // These change only an owner or a mode. A flush of that folder follows.
+  'src/cli/commands/setup/owner.ts': 'fchmod fchown lchown open',
   'src/cli/commands/setup/password.ts': 'lchown',
 };
 

@@ -1,8 +1,8 @@
 /** Installs and removes the systemd units of a node. */
 
-import { readDataDirectory } from '../../../process/data-directory.js';
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { readDataDirectory } from '../../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../../process/files/durable.js';
 import { runningPostmaster } from '../../../process/log-file.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
