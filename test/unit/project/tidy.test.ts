@@ -202,7 +202,6 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/settings/cluster/set-file.ts': 'open',
   // These change only an owner or a mode. A flush of that folder follows.
   'src/cli/commands/setup/owner.ts': 'fchmod fchown lchown open',
-  'src/cli/commands/setup/password.ts': 'lchown',
 };
 
 test('whatever must survive a power cut is written through src/process/files', () => {
