@@ -29,7 +29,7 @@ export class PrimaryProbe {
     while (!this.#stopped) {
       const sentAt = performance.now();
       const { status, body } = await exchange(address, requestText('/primary'), 2000);
-      const epoch = /"epoch":(\d+)/.exec(body)?.[1];
+      const epoch = /"epoch": ?(\d+)/.exec(body)?.[1];
       if (status === 200 && epoch !== undefined)
         this.answers.push({ node, epoch: Number(epoch), sentAt, answeredAt: performance.now() });
       await delay(pauseMs);
