@@ -1,7 +1,8 @@
 /** pg_hba.conf and pg_ident.conf together with the lists and the files that they include. */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { isIncludedName, type Reference, referencesIn } from '../text/authentication-lines.js';
+import { readUsersFile } from './files/user-rights.js';
 import { textOfBytes } from './raw-text.js';
 
 /** What a server finds at a path. */
@@ -26,7 +27,7 @@ export function contentHere({ path, isFolder }: Reference): PathContent {
   try {
     if (isFolder) return { kind: 'folder', names: readdirSync(path).filter(isIncludedName).sort() };
     return statSync(path).isFile()
-      ? { kind: 'file', text: textOfBytes(readFileSync(path)) }
+      ? { kind: 'file', text: textOfBytes(readUsersFile(path)) }
       : { kind: 'missing' };
   } catch {
     return { kind: 'missing' };

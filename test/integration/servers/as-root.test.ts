@@ -246,6 +246,12 @@ describe('commands as root', { concurrency: false, skip }, () => {
     ofOwner('named/postgresql.conf', `data_directory = '${dirname(file)}/new'\n`);
     const args = ['join', '-D', named, '--name', 'n2', '--no-service', ...from];
     assert.match(await ends(args, 4), /which is a place of another user/);
+    ofOwner('named/postgresql.conf', `data_directory = '${folder}/n2'\nhba_file = '${dirname(file)}/new'\n`);
+    const place = ['--port', String(await freePort('127.0.0.1')), '--password-file', join(folder, 'pgpass')];
+    assert.match(
+      await ends([...args, ...place, '--bin-directory', installation.binDirectory], 4),
+      /root does not edit it/,
+    );
     assertUntouched(file);
   });
 

@@ -1,10 +1,11 @@
 /** `pgkeeper join`: reads files of the master through SQL, and writes them on this host. */
-import { lstatSync, readFileSync } from 'node:fs';
+import { lstatSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type pg from 'pg';
 import { contentHere, type PathContent, type PathContents } from '../../../process/authentication-files.js';
 import { fileBehind, hasCode, type Ids } from '../../../process/files/access.js';
 import { makeFolder, moveEntry, replaceFile } from '../../../process/files/durable.js';
+import { readUsersFile } from '../../../process/files/user-rights.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import type { Reference } from '../../../text/authentication-lines.js';
 import { backupEnding } from './marked-block.js';
@@ -39,14 +40,20 @@ export async function contentOnMaster(
 
 const entryAt = (path: string): ReturnType<typeof lstatSync> => lstatSync(path, { throwIfNoEntry: false });
 
+export function hasContent(path: string, content: PathContent): boolean {
+  return (
+    JSON.stringify(contentHere({ path, isFolder: content.kind === 'folder' })) === JSON.stringify(content)
+  );
+}
+
 /**
  * Makes each path have that content. A file that has it already is left alone. A written file is private to
  * the owner, because it may hold a password. A symbolic link is replaced, because others may use its target.
  */
 export function writeContents(contents: PathContents, owner: Ids, keepsCopies: boolean): void {
   for (const [path, content] of contents) {
+    if (hasContent(path, content)) continue;
     const present = contentHere({ path, isFolder: content.kind === 'folder' });
-    if (JSON.stringify(present) === JSON.stringify(content)) continue;
     const folder = content.kind === 'folder' ? path : dirname(path);
     for (let above = folder; above !== dirname(above); above = dirname(above))
       if (entryAt(above) !== undefined) fileBehind(above);
@@ -74,6 +81,6 @@ function moveAside(path: string): void {
 
 function keepCopy(path: string): void {
   const entry = lstatSync(path, { throwIfNoEntry: false });
-  if (entry?.isFile() === true) replaceFile(freeBackupOf(path), readFileSync(path), entry);
+  if (entry?.isFile() === true) replaceFile(freeBackupOf(path), readUsersFile(path), entry);
   else if (entry !== undefined) moveAside(path);
 }

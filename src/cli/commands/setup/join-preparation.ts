@@ -37,8 +37,9 @@ import {
   replicationAddresses,
   StandIn,
 } from './address.js';
+import { refuseForeignFile } from './foreign-file.js';
 import { type GatePlan, gateAtRestartNote, planGate } from './gate-setting.js';
-import { pathWithin } from './join-files.js';
+import { hasContent, pathWithin } from './join-files.js';
 import { readMasterAccess } from './join-master-rules.js';
 import { planProtection } from './join-protection.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './join-replica.js';
@@ -462,5 +463,9 @@ async function planRules({ source, target, copies, owner }: Situation, here: Rul
     copies && target.configFile === null
       ? placed
       : withOwnLines(placed, here.hba_file, copies ? null : source.role);
+  for (const [path, content] of contents) {
+    const isCopied = copies && pathWithin(target.dataDirectory, path) !== null;
+    if (!isCopied && !hasContent(path, content)) refuseForeignFile(path, owner.uid);
+  }
   return { contents, notes: [...master.notes, ...notes] };
 }

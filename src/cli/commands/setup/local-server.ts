@@ -1,6 +1,6 @@
 /** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
 import { existsSync, realpathSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { lastValue } from '../../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
 import { routeOf } from '../../../process/files/route.js';
@@ -13,8 +13,8 @@ import { replayOf } from '../../standby/streaming.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
+import { refuseForeignFile } from './foreign-file.js';
 import type { SetupOptions } from './options.js';
-import { isRoot } from './owner.js';
 import { runningUnit, type Services, systemctl } from './services.js';
 
 const stopBoundMs = 3_600_000;
@@ -35,11 +35,7 @@ export function directoryToRead(path: string): DataDirectory {
 /** For a command that edits the configuration. */
 export function directoryAt(path: string): DataDirectory {
   const directory = directoryToRead(path);
-  refuseForeignFile(
-    directory.configFile,
-    directory.path,
-    basename(directory.configFile) === 'postgresql.conf',
-  );
+  refuseForeignFile(directory.configFile, routeOf(directory.path).endUid);
   return directory;
 }
 
@@ -50,22 +46,8 @@ function ruleFileOf({ path, configFile, contents }: DataDirectory, setting: stri
   const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
   const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
   const file = resolve(isInData ? path : dirname(configFile), named ?? usual);
-  refuseForeignFile(file, path, /^(pg_)?(hba|ident)\b.*\.conf$/.test(basename(file)));
+  refuseForeignFile(file, routeOf(path).endUid);
   return file;
-}
-
-/**
- * The server's user chooses config_file, hba_file and ident_file. Root edits a file of another user only if it exists, if it has
- * the usual name, and if no link of the server's user leads there.
- */
-function refuseForeignFile(file: string, dataDirectory: string, isUsual: boolean): void {
-  if (!isRoot()) return;
-  const { endUid, exists, link } = routeOf(file);
-  if (endUid === routeOf(dataDirectory).endUid || (exists && isUsual && link === null)) return;
-  throw refused(
-    `the server's files name ${file}, which leads to a place of another user, so root does not edit it`,
-    ['If that is right, give the file to the owner of the data directory.'],
-  );
 }
 
 export const hbaFileOf = (directory: DataDirectory): string =>
