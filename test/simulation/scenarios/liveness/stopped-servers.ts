@@ -89,13 +89,13 @@ export const stoppedServers: readonly Scenario[] = [
   },
   {
     name: 'I28 the new master of two nodes is lost some seconds after a switchover',
-    why: 'until the old master streams, the new one commits alone and no other node has those commits',
+    why: 'until the old master streams, the cluster is degraded and that node may not take over',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     script(stage) {
       stage.server('n1').readsWalMs = 0;
       stage.run(5000);
       askSwitchover(stage, 'n2');
-      stage.untilMaster('n2');
+      stage.untilDecided('n2', 'master-ready');
       // The time to start and rewind the server is random. The test is that the worker loses no time in
       // between.
       stage.until('n1 is up as a standby', () => stage.server('n1').life === 'up');
