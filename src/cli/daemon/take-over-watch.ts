@@ -22,30 +22,50 @@ export interface TakeOverWatchOptions {
   readonly onTakeOver: (registry: Registry) => void;
 }
 
-/** Asks from the worker's start until a replica has answered, because the link may return after the hosts. */
+/** Asks from the worker's start until every replica has answered, because the link may return after the hosts. */
 export async function watchForTakeOver(watch: TakeOverWatchOptions): Promise<void> {
+  const answered = new Set<string>();
   while (!watch.isStopping()) {
     const ours = await registryAt(watch.ownConninfo);
     if (ours === null) return;
-    if (ours !== undefined && (await askReplicas(ours, watch))) return;
+    if (ours !== undefined) {
+      if (!everybody(ours).has(watch.nodeName)) return;
+      const conninfos = replicasOf(ours).map(({ conninfo }) => conninfo);
+      if (await askRemaining(conninfos, answered, (conninfo) => askReplica(conninfo, ours, watch))) return;
+    }
     await delay(ours === undefined ? localRetryMs : replicaRetryMs, undefined, { ref: false });
   }
 }
 
-/** False if the question is still open. A silent replica does not delay the answer of another. */
-async function askReplicas(ours: Registry, { nodeName, onTakeOver }: TakeOverWatchOptions): Promise<boolean> {
-  if (!everybody(ours).has(nodeName)) return true;
-  const answers = await Promise.all(
-    replicasOf(ours).map(async ({ conninfo }) => {
-      const theirs = await registryAt(conninfo);
-      if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
-      if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
-      const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
-      if (ageMs !== null && !(await hasRunThroughout(ours, ageMs))) onTakeOver(theirs);
-      return ageMs !== null;
+/**
+ * True once every replica has answered. One answer is not enough, because a replica at this site knows nothing of a
+ * take-over. A silent replica does not delay the answer of another.
+ */
+export async function askRemaining(
+  conninfos: readonly string[],
+  answered: Set<string>,
+  ask: (conninfo: string) => Promise<boolean>,
+): Promise<boolean> {
+  await Promise.all(
+    conninfos.map(async (conninfo) => {
+      if (!answered.has(conninfo) && (await ask(conninfo))) answered.add(conninfo);
     }),
   );
-  return answers.length === 0 || answers.includes(true);
+  return conninfos.every((conninfo) => answered.has(conninfo));
+}
+
+/** False if the question is still open. */
+async function askReplica(
+  conninfo: string,
+  ours: Registry,
+  { nodeName, onTakeOver }: TakeOverWatchOptions,
+): Promise<boolean> {
+  const theirs = await registryAt(conninfo);
+  if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
+  if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
+  const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
+  if (ageMs !== null && !(await hasRunThroughout(ours, ageMs))) onTakeOver(theirs);
+  return ageMs !== null;
 }
 
 /** Events are deleted after a while. The take-over is then older than any server. */
