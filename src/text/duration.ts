@@ -4,7 +4,7 @@
  */
 import { inBaseUnit, parseQuantity } from './setting-values.js';
 
-const unitMs: ReadonlyMap<string, number> = new Map([
+export const unitMs: ReadonlyMap<string, number> = new Map([
   ['us', 0.001],
   ['ms', 1],
   ['s', 1000],

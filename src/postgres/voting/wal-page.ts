@@ -3,10 +3,10 @@
 export const pageBytes = 8192;
 
 /** XLogPageHeaderData. The first page of a segment has the long header. */
-const pageHeader = { flagsAt: 2, addressAt: 8, remainingAt: 16, shortBytes: 24, longBytes: 40 };
-const pageFlags = { continuesRecord: 1, longHeader: 2, overwritesRecord: 8 };
+export const pageHeader = { flagsAt: 2, addressAt: 8, remainingAt: 16, shortBytes: 24, longBytes: 40 };
+export const pageFlags = { continuesRecord: 1, longHeader: 2, overwritesRecord: 8 };
 /** XLogRecord. */
-const recordHeader = { previousAt: 8, infoAt: 16, managerAt: 17, bytes: 24 };
+export const recordHeader = { previousAt: 8, infoAt: 16, managerAt: 17, checksumAt: 20, bytes: 24 };
 /**
  * The records of RM_XLOG_ID that can come first after recovery: CHECKPOINT_SHUTDOWN, PARAMETER_CHANGE,
  * FPW_CHANGE, END_OF_RECOVERY and OVERWRITE_CONTRECORD.

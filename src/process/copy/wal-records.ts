@@ -4,6 +4,7 @@
  */
 import { open } from 'node:fs/promises';
 import type { Lsn } from '../../core/formats/lsn.js';
+import { pageFlags, pageHeader, recordHeader } from '../../postgres/voting/wal-page.js';
 import { lastPage, pageBytes, type Segment } from './wal-files.js';
 
 export interface WalContents {
@@ -15,11 +16,6 @@ export interface WalContents {
 
 const page = BigInt(pageBytes);
 const chunkBytes = 1024 * 1024;
-/** XLogPageHeaderData. The first page of a segment has the long header. */
-const pageHeader = { flagsAt: 2, addressAt: 8, shortBytes: 24, longBytes: 40 };
-const pageFlags = { continuesRecord: 1, longHeader: 2, overwritesRecord: 8 };
-/** XLogRecord. */
-const recordHeader = { previousAt: 8, infoAt: 16, managerAt: 17, checksumAt: 20, bytes: 24 };
 
 /** What `timeline` holds from the record boundary `from` on. Null if that is not one whole record. */
 export async function walContents(

@@ -1,6 +1,8 @@
 /** Values that PostgreSQL accepts, but that would stop a server later or take away what pgkeeper needs. Pure. */
+
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { namesGate, preloadSetting, withGate } from '../../process/gate-library.js';
+import { unitMs } from '../../text/duration.js';
 import { inBaseUnit, parseBoolean, parseInteger, parseQuantity } from '../../text/setting-values.js';
 import { gateSetting } from '../sources.js';
 
@@ -32,10 +34,6 @@ interface Need {
 export const isOn = (values: Values, name: string): boolean => parseBoolean(values.get(name) ?? '') === true;
 const isOff = (values: Values, name: string): boolean => parseBoolean(values.get(name) ?? '') === false;
 const wordOf = (values: Values, name: string): string | undefined => values.get(name)?.trim().toLowerCase();
-
-const unitMs: ReadonlyMap<string, number> = new Map(
-  Object.entries({ us: 0.001, ms: 1, s: 1000, min: 60_000, h: 3_600_000, d: 86_400_000 }),
-);
 
 /** In the setting's own unit, rounded as PostgreSQL rounds it. Null if the value is missing or no time. */
 function timeOf(values: Values, name: string, unit: 'ms' | 's'): number | null {
