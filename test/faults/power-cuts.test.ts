@@ -98,7 +98,7 @@ const steps: readonly Step[] = [
     command: 'stop',
     run: stop,
     async start(scene) {
-      for (const host of scene.nodes) host.startWorker();
+      for (const host of scene.nodes) if (!host.workerRuns) host.startWorker();
       const start = () => scene.cluster.run(scene.master, 'start', '-D', scene.master.data);
       await until('the cluster starts', async () => (await start()).code === 0, 90_000, 500);
     },
@@ -171,7 +171,10 @@ function cutsOn(fileSystem: FileSystem): void {
     const take = async (step: Step): Promise<void> => {
       assert.ok(!hasFailed, 'an earlier step has failed');
       await step.run(scene);
-      if (!cut.includes(step)) return scene.settle();
+      if (!cut.includes(step)) {
+        await step.start?.(scene);
+        return scene.settle();
+      }
       const measured = await scene.cutPower(async () => (step.start ? step.start(scene) : scene.boot()));
       keepRecord({ cluster: facts, suite, name: nameOf(step), measured, events: '' });
       await step.check?.(scene);

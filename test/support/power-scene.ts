@@ -38,6 +38,7 @@ export class PowerScene {
     atExit(() => {
       for (const host of this.cluster.hosts) void host.switchOff();
       if (existsSync(this.scratch)) disk.remove();
+      rmSync(this.scratch, { recursive: true, force: true });
     });
   }
 

@@ -123,6 +123,7 @@ export class SetupHost {
   /** Kills worker, guard and server. */
   async switchOff(): Promise<void> {
     this.#worker?.kill('SIGKILL');
+    this.#worker = null;
     killGuardsIn(this.data);
     if (existsSync(this.data)) await this.crash();
   }
