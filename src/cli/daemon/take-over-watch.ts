@@ -68,9 +68,9 @@ async function askReplica(
   return ageMs !== null;
 }
 
-/** Events are deleted after a while. The take-over is then older than any server. */
-const takeOverAgeSql = `select coalesce(extract(epoch from clock_timestamp() - min(at))::float8 * 1000, 'infinity') as value
-  from pgkeeper.events where code = 'master-ready' and epoch > $1`;
+/** Events are deleted after a while. The take-over is then at least as old as the oldest one that is left. */
+const takeOverAgeSql = `select coalesce(extract(epoch from clock_timestamp() - min(at))::float8 * 1000, 0) as value
+  from pgkeeper.events where epoch > $1`;
 const serverAgeSql =
   'select extract(epoch from clock_timestamp() - pg_postmaster_start_time())::float8 * 1000 as value';
 

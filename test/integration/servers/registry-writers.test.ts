@@ -222,6 +222,16 @@ describe('the tables of the current release', { concurrency: false }, () => {
     assert.equal(status, 0, stderr);
   });
 
+  test("the REVOKE of SECURITY.md takes the right from the workers' role, and the page names its condition", async (context) => {
+    if (installation.major < 15) return context.skip('a worker is superuser there');
+    const page = readFileSync(join(packageFolder, 'SECURITY.md'), 'utf8');
+    const [, revoke] =
+      /^ {4}(REVOKE .*) FROM pgkeeper;\n\n.*only if .*dblink_connect_u/m.exec(page) ?? assert.fail();
+    await sql(database, `${revoke} from keeper`);
+    for (const change of guardedChanges) await denied(database, change, 'keeper');
+    await sql(database, 'select from pgkeeper.settings, pgkeeper.hba', 'keeper');
+  });
+
   test('init refuses a schema pgkeeper that an ordinary role has made, before it calls anything there', async () => {
     await server.query('create database taken template template0 owner app');
     await sql(
