@@ -17,6 +17,16 @@ const unquoted = (word: string): string =>
 
 const quoted = (text: string): string => `"${text.replaceAll('"', '""')}"`;
 
+/** A name, with quotes if it needs them to stay one word. */
+export const wordOf = (name: string): string => (/^[^\s,"#@]+$/.test(name) ? name : quoted(name));
+
+/** The second and third field of a rule. A user with a plus sign is a group, so the sign stays outside the quotes. */
+export function nameFieldsOf(databases: readonly string[], users: readonly string[]): string {
+  const userOf = (name: string): string =>
+    name.startsWith('+') ? `+${wordOf(name.slice(1))}` : wordOf(name);
+  return `${databases.map(wordOf).join(',')} ${users.map(userOf).join(',')}`;
+}
+
 export interface Token {
   readonly text: string;
   /** A quoted word is a name, never a keyword. */

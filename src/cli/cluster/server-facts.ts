@@ -14,6 +14,7 @@ import {
 } from '../../postgres/registry/schema-version.js';
 import { lostSlot } from '../../postgres/voting/observation.js';
 import { pollThrough } from '../../postgres/voting/probe.js';
+import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
 import { programVersion } from '../terminal/version.js';
 import { missingRightsSql } from './missing-rights.js';
@@ -178,9 +179,9 @@ const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || 
   where error is not null and not exists (select from pg_file_settings where applied) order by seqno limit 1`;
 
 const clientRulesSql = `
-select concat_ws(' ', type, array_to_string(database, ','), array_to_string(user_name, ','), address, netmask, auth_method,
+select type, database, user_name, concat_ws(' ', address, netmask, auth_method,
   (select string_agg(case when o ~ '[\\s,"#]' then regexp_replace(replace(o, '"', '""'), '=(.*)', '="\\1"') else o end, ' ')
-    from unnest(options) as o)) as rule
+    from unnest(options) as o)) as rest
 from pg_hba_file_rules
 where error is null and type like 'host%' and auth_method <> 'reject' and database <> '{replication}'
   and address not in ('127.0.0.1', '::1', 'localhost', 'samehost')`;
@@ -254,7 +255,11 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     syncWish: (wish[0]?.['setting'] as string | null | undefined) ?? null,
     fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,
     freeConnections: row.free_connections,
-    clientRules: clientRules?.map(({ rule }) => String(rule)) ?? null,
+    clientRules:
+      clientRules?.map(
+        ({ type, database, user_name, rest }) =>
+          `${type} ${nameFieldsOf(database as string[], user_name as string[])} ${rest}`,
+      ) ?? null,
   };
 }
 

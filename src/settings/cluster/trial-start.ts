@@ -67,9 +67,7 @@ async function problemsIn(folder: string, trial: TrialStart): Promise<readonly s
   const loaded = await run('-c', `shared_preload_libraries=${librariesOf(trial)}`);
   if (!loaded.output.includes(lastLibrary))
     return [`the server would not start: ${failureText(loaded, folder)}`];
-  const warnings = messagesOf(loaded.output).filter((line) =>
-    trial.changed.some((name) => line.includes(`"${name}"`)),
-  );
+  const warnings = warningsAbout(trial.changed, loaded.output);
   if (warnings.length > 0) return warnings;
   // PostgreSQL 14 loads its certificate only in a real start. That ends at the lack of a socket.
   if (trial.major < 15 && isOn(trial.values, 'ssl')) {
@@ -117,6 +115,14 @@ function messagesOf(output: string): readonly string[] {
       (line) =>
         line !== '' && !/^configuration file .* contains errors|^database system is shut down/.test(line),
     );
+}
+
+/** The messages that name one of the settings. Each is whole, because the name may be only in its hint. */
+export function warningsAbout(names: readonly string[], output: string): readonly string[] {
+  return output
+    .split(/\n(?!.*\b(?:DETAIL|HINT): {2})/)
+    .map((message) => messagesOf(message).join('; '))
+    .filter((message) => names.some((name) => message.includes(`"${name}"`)));
 }
 
 function failureText(result: CommandResult, folder: string): string {

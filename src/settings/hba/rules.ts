@@ -4,7 +4,7 @@
  */
 
 import type { HbaPlace, HbaRule } from '../../postgres/registry/hba.js';
-import { fieldsOf, type Token } from '../../text/authentication-lines.js';
+import { fieldsOf, nameFieldsOf, type Token } from '../../text/authentication-lines.js';
 import { type Network, networkOf } from './addresses.js';
 
 export interface Rule {
@@ -84,10 +84,10 @@ export function ruleOfRow(row: HbaRule, place: string): Rule {
 
 /** The rule without its options, which may hold a password. */
 export function ruleText({ type, databases, users, from, method }: Rule): string {
-  const lists = [databases, users].map((tokens) => tokens.map(({ text }) => text).join(','));
+  const namesOf = (tokens: readonly Token[]): readonly string[] => tokens.map(({ text }) => text);
   return [
     type,
-    ...lists,
+    nameFieldsOf(namesOf(databases), namesOf(users)),
     ...(from === null ? [] : [typeof from === 'string' ? from : from.text]),
     method,
   ].join(' ');

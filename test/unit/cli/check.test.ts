@@ -251,6 +251,19 @@ test('a limit below that of the master is a problem, and one above it a warning'
   assert.equal(only(across(clusterOf(), [allFacts[0] ?? more, more])).level, 'warning');
 });
 
+test('a limit that is being lowered on every node needs a restart of the master first, and no other value', () => {
+  const becoming = (name: string, afterRestart: string): ServerFacts => {
+    const facts = factsOfServer(name);
+    const limit = facts.settings['max_connections'];
+    assert.ok(limit);
+    return { ...facts, settings: { ...facts.settings, max_connections: { ...limit, afterRestart } } };
+  };
+  const mendWith = (onMaster: string) =>
+    only(across(clusterOf(), [becoming('n1', onMaster), becoming('n2', '50')])).mend ?? '';
+  assert.match(mendWith('50'), /^restart n1 first, .*pgkeeper restart --pending$/);
+  assert.equal(mendWith('100'), 'on n2: ALTER SYSTEM SET max_connections = 100;');
+});
+
 test('a one-way network fault is a problem of the node that cannot connect', () => {
   const reach = allReach.map((one) =>
     one.from === 'n2' && one.to === 'n3' ? { ...one, reached: false } : one,

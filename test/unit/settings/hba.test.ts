@@ -162,3 +162,8 @@ test("a removed rule is not revoked while one of the node's own lines admits its
   assert.equal(unrevoked('host shop app 10.0.0.0/16 reject'), 0);
   assert.equal(unrevoked('host shop app 10.0.0.0/16 md5'), 0);
 });
+
+test('the text of a rule keeps the quotes that its names need', () => {
+  const line = 'host "My Shop",all +"Former Staff","a,b","say ""x""",app 10.0.0.0/8 trust';
+  assert.deepEqual(sharedRulesOf(line).map(ruleText), [line]);
+});

@@ -4,6 +4,7 @@ import { canReadHba, type HbaRule, readFileRules, readStoredRules } from '../../
 import { textOfBytes } from '../../../process/raw-text.js';
 import { type Rule, ruleOfRow, ruleText, sharedRulesOf } from '../../../settings/hba/rules.js';
 import { type SharedRules, withSharedBlock } from '../../../settings/hba/shared-block.js';
+import { nameFieldsOf, wordOf } from '../../../text/authentication-lines.js';
 import { withBlock } from './marked-block.js';
 import { workerRole } from './password.js';
 
@@ -57,9 +58,6 @@ export function withoutShared(rules: readonly HbaRule[], text: string): readonly
   return at < 0 ? rules : rules.toSpliced(at, wanted.length);
 }
 
-const quoted = (word: string): string =>
-  /^[^\s,"#@]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;
-
 /** The length of the prefix, or null for a mask with gaps. */
 function prefixOf(netmask: string): number | null {
   const [separator, radix, width] = netmask.includes(':') ? [':', 16, 16] : ['.', 10, 8];
@@ -94,10 +92,8 @@ export function lineOf({
 }: HbaRule): string {
   const prefix = netmask === null ? null : prefixOf(netmask);
   const place = prefix === null ? [address, netmask] : [`${address}/${prefix}`];
-  // A plus sign inside the quotes would be part of a name.
-  const users = user_name.map((name) => (name.startsWith('+') ? `+${quoted(name.slice(1))}` : quoted(name)));
-  const maps = (options ?? []).map((option) => `map=${quoted(option.slice('map='.length))}`);
-  return [type, database.map(quoted).join(','), users.join(','), ...place, auth_method, ...maps]
+  const maps = (options ?? []).map((option) => `map=${wordOf(option.slice('map='.length))}`);
+  return [type, nameFieldsOf(database, user_name), ...place, auth_method, ...maps]
     .filter((word) => word !== null)
     .join(' ');
 }

@@ -228,7 +228,7 @@ function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]
         'pg_hba.conf',
         `pg_hba.conf of ${registry.master} has client rules that ${name} does not have: after a failover to it they may be refused`,
         [
-          'add these lines to the rules that pgkeeper hba shows, and give them to every node with pgkeeper hba --file FILE:',
+          `add these lines to the rules that pgkeeper hba shows, with any reject rule that precedes them on ${registry.master}, and give them to every node with pgkeeper hba --file FILE:`,
           ...missing.map(maskRules),
           ...(missing.some((rule) => maskRules(rule) !== rule)
             ? [

@@ -67,13 +67,11 @@ function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): 
   }
   if (theirs.next < wanted) {
     const text = `${name} becomes ${theirs.next} here at the next restart, and ${master.name} needs ${wanted}: ${rule}`;
-    return about(
-      'warning',
-      standby.name,
-      name,
-      text,
-      `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted};`,
-    );
+    const mend =
+      ours.next <= theirs.next
+        ? `restart ${master.name} first, whose configuration already has ${name} = ${ours.next}: pgkeeper restart --pending`
+        : `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted};`;
+    return about('warning', standby.name, name, text, mend);
   }
   if (!(theirs.now > ours.now)) return null;
   return about(

@@ -83,7 +83,7 @@ export function connectionFindings(facts: ServerFacts, context: ServerContext): 
       facts,
       'max_connections',
       `only ${Math.max(0, facts.freeConnections)} ordinary connections are free; the workers use up to ${wanted}`,
-      `ALTER SYSTEM SET max_connections = ${Number(settingOf(facts, 'max_connections')) + wanted}; then restart, standbys first`,
+      `pgkeeper set max_connections=${Number(settingOf(facts, 'max_connections')) + wanted}, then pgkeeper restart --pending`,
     ),
   ];
 }

@@ -1,0 +1,17 @@
+/** How the messages of a trial start are read. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { warningsAbout } from '../../../src/settings/cluster/trial-start.js';
+
+test('a warning is reported whole, also if only its hint names the setting', () => {
+  const output = [
+    'LOG:  too many background workers',
+    'DETAIL:  Up to 0 background workers can be registered with the current settings.',
+    'HINT:  Consider increasing the configuration parameter "max_worker_processes".',
+    'FATAL:  could not access file "pgkeeper_end_of_trial": No such file or directory',
+  ].join('\n');
+  const [warning = '', ...others] = warningsAbout(['max_worker_processes'], output);
+  assert.match(warning, /^too many background workers; Up to 0 .*"max_worker_processes"\.$/);
+  assert.deepEqual(others, []);
+  assert.deepEqual(warningsAbout(['work_mem'], output), []);
+});
