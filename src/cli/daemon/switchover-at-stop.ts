@@ -25,9 +25,10 @@ export async function handOver(
   const boundMs = switchoverMs + shutdownTimeoutMs;
   const until = performance.now() + boundMs;
   try {
-    for (const loss of switchoverLosses(await readMoveFacts(ownConninfo, searchBoundsMs.urgent), null))
-      log(`warning: ${warningText(loss)}`);
-    const first = await openRequest(ownConninfo);
+    const first = await openRequest(ownConninfo, async () => {
+      for (const loss of switchoverLosses(await readMoveFacts(ownConninfo, searchBoundsMs.urgent), null))
+        log(`warning: ${warningText(loss)}`);
+    });
     if (first.mine) log(`handing over before the worker stops (request ${first.id})`);
     else log(`a switchover is under way (request ${first.id}): the worker stops when it is over`);
     let request = await untilFinished([ownConninfo, ...first.others], first.id, boundMs, tellNobody);
@@ -52,7 +53,8 @@ interface OpenRequest {
   readonly others: readonly string[];
 }
 
-async function openRequest(ownConninfo: string): Promise<OpenRequest> {
+/** `beforeAsking` does not run beside a switchover that is under way, because that soon stops the server. */
+async function openRequest(ownConninfo: string, beforeAsking?: () => Promise<void>): Promise<OpenRequest> {
   const client = await openClient(ownConninfo, {
     applicationName: 'pgkeeper handover',
     connectTimeoutMs: connectMs,
@@ -68,6 +70,7 @@ async function openRequest(ownConninfo: string): Promise<OpenRequest> {
       `select id from pgkeeper.requests where state in ('asked', 'running', 'handing-over')`,
     );
     if (running !== undefined) return { id: running, mine: false, others };
+    await beforeAsking?.();
     const [id] = await ids('select pgkeeper.switchover() as id');
     return { id: id ?? 0, mine: true, others };
   } finally {

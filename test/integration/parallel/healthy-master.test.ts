@@ -8,6 +8,7 @@ import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, keepaliveMs, stepsOn } from '../../support/failover-cluster.js';
 import { gateFolder, gateSettings } from '../../support/gate-module.js';
+import { holdBackend } from '../../support/held-backend.js';
 
 const gate = gateFolder(installation);
 /** A worker must be able to restart within T, also on a busy machine. */
@@ -19,21 +20,6 @@ const run = ({ server }: TestNode, ...args: string[]): Promise<Outcome> =>
 
 const crashRecoveries = ({ server }: TestNode): number =>
   server.log().match(/database system was interrupted/g)?.length ?? 0;
-
-/** Stops one backend, which delays every shutdown. The returned function lets it go on. */
-async function holdBackend({ server }: TestNode): Promise<() => void> {
-  const client = await server.connect();
-  const pid = Number((await client.query('select pg_backend_pid() as pid')).rows[0].pid);
-  process.kill(pid, 'SIGSTOP');
-  return () => {
-    try {
-      process.kill(pid, 'SIGCONT');
-    } catch {
-      // It was killed with its server.
-    }
-    client.end().catch(() => undefined);
-  };
-}
 
 /** Takes every connection that becomes free, as a superuser, so that no reserved one is left in any version. */
 class GreedyPool {

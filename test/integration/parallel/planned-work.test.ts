@@ -9,6 +9,7 @@ import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, start } from '../../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, registryOf, stepsOn } from '../../support/failover-cluster.js';
+import { holdBackend } from '../../support/held-backend.js';
 
 async function versionOf(node: TestNode): Promise<string | undefined> {
   const [row] = await node.server.query<{ version: string }>('select version from pgkeeper.cluster_state');
@@ -126,12 +127,12 @@ describe('planned work on three servers', { concurrency: false }, () => {
       await three.untilAllVote(master.name);
       const [target] = standbysOf(master);
       assert.ok(target !== undefined);
-      master.worker.freeze();
+      const release = await holdBackend(master);
       const asked = start(['switchover', target.name, '-d', master.server.conninfo()]);
       const id = await until('the request is submitted', () => /^request (\d+): /m.exec(asked.out())?.[1]);
       asked.child.kill('SIGINT');
       assert.equal(await asked.ended, null, 'ended by the signal');
-      master.worker.thaw();
+      release();
       assert.match(
         asked.out(),
         new RegExp(`^request ${id} keeps running; SELECT \\* FROM pgkeeper.requests`, 'm'),

@@ -30,5 +30,7 @@ function isPrimary({ worker }: Host): boolean {
  * With sync on, a successor does not wait for that lease to end, since the old master's commits wait anyway.
  */
 function isExcused({ missesReset, worker }: Host): boolean {
-  return missesReset && (worker?.view().syncSet.wished ?? 0) > 0;
+  const view = worker?.view();
+  // A master that is switching sync off keeps its synchronous_standby_names until a majority has that change.
+  return missesReset && view !== undefined && (view.syncSet.wished > 0 || Boolean(view.server?.names));
 }
