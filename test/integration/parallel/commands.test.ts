@@ -146,7 +146,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
         const found = await pgkeeper(['check', ...at('n1')]);
         return found.code === 1 ? found : null;
       });
-      assert.match(outcome.out, /no worker runs beside it/);
+      assert.match(outcome.out, /n3: has no running worker/);
       const explained = parsed<{ would_promote: string; places: { name: string; reason: string }[] }>(
         await pgkeeper(['explain', '--json', ...at('n2')]),
       );

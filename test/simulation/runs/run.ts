@@ -220,6 +220,9 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
     // A paused master continues without a majority, but cannot end the pause without one.
     if (world.now > healed + witnessAfterMs && (!writes || isPaused(cluster)))
       for (const witness of cluster.witnesses) if (bringBack(witness)) lastFaultAt = world.now;
+    // Strict mode waits for a half-rewound standby. A real worker finishes its copy outside the core, and the
+    // model leaves that to an operator.
+    if (watcher.isStrict && cluster.hosts.some(({ server }) => server.broken)) lastFaultAt = world.now;
     if (world.now > healed + operatorAfterMs) repairAsOperator(cluster);
     if (writes && writesAt < 0) writesAt = world.now;
     if (writesAt < 0 && world.now > lastFaultAt + writesBoundMs + graceMs) {
