@@ -219,7 +219,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       'link.releasing = !sendRelease(k, turn, link);',
       'sendRelease(k, turn, link);',
     ),
-    scenario: 'A4 the former master',
+    scenario: 'I16 a vote comes late, from a voter that has just confirmed',
     caughtBy: ['L1', 'L2'],
   },
   {
