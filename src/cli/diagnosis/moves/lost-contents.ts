@@ -1,8 +1,8 @@
 /** The data that no standby gets, or gets too late. These losses are the same at every target. Pure. */
 
 import type { Registry } from '../../../core/model/types.js';
-import { parseBoolean } from '../../../text/setting-values.js';
 import type { CommitOverride, Contents, UnreadDatabase } from '../../cluster/database-contents.js';
+import { waitsForNobody } from '../prerequisites/commits.js';
 import { type Loss, type LossKind, lossOf, someOf } from './loss.js';
 
 const everywhere = (code: string, topic: string): LossKind => ({
@@ -49,11 +49,6 @@ function unreadLosses(databases: readonly UnreadDatabase[], why: string, mend: s
   const names = someOf(databases.map(({ name }) => `"${name}"`));
   const text = `these databases were not searched for unlogged tables and extensions, because ${why}: ${names}`;
   return [lossOf(unreadDatabase, null, { text, mend })];
-}
-
-/** PostgreSQL stores the value as it was written. */
-function waitsForNobody(value: string): boolean {
-  return value.toLowerCase() === 'local' || parseBoolean(value) === false;
 }
 
 /** Lost only in a failover. A master that stops cleanly first sends all its WAL. */

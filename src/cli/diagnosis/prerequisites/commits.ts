@@ -4,6 +4,7 @@
  */
 
 import { readsArchive } from '../../../core/formats/restore-command.js';
+import { parseBoolean } from '../../../text/setting-values.js';
 import { type ServerFacts, settingOf } from '../../cluster/server-facts.js';
 import { type Finding, finding } from '../finding.js';
 
@@ -14,7 +15,11 @@ export function commitFindings(facts: ServerFacts): readonly Finding[] {
 
 const topic = 'synchronous_commit';
 const mend = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
-const waitsForNobody = (value: string | null) => value === 'off' || value === 'local';
+
+/** `value` is a synchronous_commit. For a role or a subscription, PostgreSQL stores it as it was written. */
+export function waitsForNobody(value: string | null): boolean {
+  return value !== null && (value.toLowerCase() === 'local' || parseBoolean(value) === false);
+}
 
 /**
  * The commit hold matters without synchronous replication too. A worker sets it when it cannot stop its
