@@ -48,7 +48,13 @@ export function compareContent(k: Keeper, turn: Turn, master: Link, standby: Lin
   const subject = subjectOf(obs, master.obs);
   if (last?.subject === subject && (last.verdict !== 'failed' || !due(k, turn, last.retryAt))) return;
   const retryAt = k.now + k.settings.keepaliveTimeMs;
-  standby.walComparison = { subject, master: master.voter, verdict: 'asking', retryAt, said: last?.said };
+  standby.walComparison = {
+    subject,
+    master: master.voter,
+    verdict: 'asking',
+    retryAt,
+    loggedVerdict: last?.loggedVerdict,
+  };
   turn.effects.push({
     kind: 'compare-wal',
     voter: standby.voter,
@@ -68,8 +74,8 @@ export function ingestWalComparison(
   const comparison = k.links.get(voter)?.walComparison;
   if (comparison?.verdict !== 'asking') return;
   comparison.verdict = verdict;
-  if (verdict === 'failed' || verdict === comparison.said) return;
-  comparison.said = verdict;
+  if (verdict === 'failed' || verdict === comparison.loggedVerdict) return;
+  comparison.loggedVerdict = verdict;
   const why = causes[verdict];
   if (why !== undefined) note(k, turn, 'wal-differs', { standby: voter, master: comparison.master, why });
 }

@@ -117,7 +117,7 @@ export interface Link {
     verdict: WalVerdict | 'asking';
     readonly retryAt: number;
     /** The last verdict that could be logged. */
-    said: WalVerdict | undefined;
+    loggedVerdict: WalVerdict | undefined;
   } | null;
   /** Why a connection failed, as last logged. Null after a success. */
   saidFailure: string | null;
