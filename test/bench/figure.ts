@@ -9,7 +9,7 @@ export interface Figure {
   readonly digits?: number;
 }
 
-/** Two series of times in ms, measured in turns. */
+/** Two series of times in ms. */
 export interface Ratio {
   readonly name: string;
   readonly values: readonly number[];
@@ -28,6 +28,17 @@ export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const at = (index: number) => sorted[index] ?? Number.NaN;
   return (at(Math.floor((sorted.length - 1) / 2)) + at(Math.floor(sorted.length / 2))) / 2;
+}
+
+/** Joins the values of figures that have the same name. */
+export function merged(figures: readonly Figure[]): Figure[] {
+  const byName = new Map<string, Figure>();
+  for (const figure of figures)
+    byName.set(figure.name, {
+      ...figure,
+      values: [...(byName.get(figure.name)?.values ?? []), ...figure.values],
+    });
+  return [...byName.values()];
 }
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

@@ -1,11 +1,12 @@
 /** Benchmark case `gate`: what the commit gate costs a commit and a failover. */
 import type { TestCluster } from '../../src/testbed/cluster.js';
 import { gateSettings } from '../support/gate-module.js';
-import { type Figure, median, type Results } from './figure.js';
+import { type Figure, median, merged, type Results } from './figure.js';
+import { crashesOn, lostRows } from './outages.js';
 import { createPgbenchTables, pgbenchClients, pgbenchRate } from './pgbench.js';
 import type { Site } from './site.js';
-import { inTurns } from './turns.js';
-import { WithPgkeeper } from './with-pgkeeper.js';
+import { betweenBases } from './turns.js';
+import type { WithPgkeeper } from './with-pgkeeper.js';
 
 /** The speed of a machine drifts by more than 2 %, so many short runs compare better than a few long ones. */
 const pairsPerRun = 2;
@@ -13,21 +14,22 @@ const rateSeconds = 2;
 
 /** `folder` contains the module. */
 export async function measureGate(site: Site, folder: string, runs: number): Promise<Results> {
-  const gated = await site.managed({ settings: gateSettings(folder) });
-  const plain = await site.managed();
-  const [gate] = await gated
-    .node('n1')
-    .server.query<{ state: string }>(`select current_setting('pg_keeper.gate_state') as state`);
-  if (gate?.state !== 'open') throw new Error(`the gate of the master is ${gate?.state}, not open`);
-
-  // The crashes come first, because the WAL of pgbench would slow down every rewind.
   const [name, baseName] = ['crash with the commit gate', 'the same without it'];
-  const [withGate, without] = [new WithPgkeeper(site, gated), new WithPgkeeper(site, plain)];
-  const [values = [], base = []] = await inTurns([
-    { name, runs, measure: () => withGate.crash() },
-    { name: baseName, runs, measure: () => without.crash() },
-  ]);
-  const rates = await ratePairs(gated, plain, runs * pairsPerRun);
+  const without: WithPgkeeper[] = [];
+  const { measured, bases } = await betweenBases(
+    site,
+    runs,
+    async (count) => {
+      const crashes = await crashesOn(site, await site.managed(), baseName, count);
+      without.push(crashes.keeper);
+      return [crashes.values];
+    },
+    async () => crashesOn(site, await gatedCluster(site, folder), name, runs),
+  );
+  const { keeper: withGate, values } = measured;
+  const base = bases[0] ?? [];
+  // Runs this short must alternate, so both clusters exist. Each has the same idle neighbour.
+  const rates = await ratePairs(await gatedCluster(site, folder), await site.managed(), runs * pairsPerRun);
   const load = `pgbench, ${pgbenchClients} clients`;
   const percent = (value: number, of: number) => 100 * (value / of - 1);
   return {
@@ -47,15 +49,27 @@ export async function measureGate(site: Site, folder: string, runs: number): Pro
         values: [percent(median(values), median(base))],
         digits: 1,
       },
-      ...stepsOf(withGate, 'with the gate'),
+      ...stepsOf([withGate], 'with the gate'),
       ...stepsOf(without, 'without it'),
-      { name: `${name}: acknowledged rows lost, all runs`, unit: 'rows', values: [withGate.lostRows] },
+      lostRows(name, withGate),
     ],
   };
 }
 
-function stepsOf(keeper: WithPgkeeper, side: string): readonly Figure[] {
-  return keeper.crashSteps().map((figure) => ({ ...figure, name: `${figure.name}, ${side}` }));
+async function gatedCluster(site: Site, folder: string): Promise<TestCluster> {
+  const cluster = await site.managed({ settings: gateSettings(folder) });
+  const [gate] = await cluster
+    .node('n1')
+    .server.query<{ state: string }>(`select current_setting('pg_keeper.gate_state') as state`);
+  if (gate?.state !== 'open') throw new Error(`the gate of the master is ${gate?.state}, not open`);
+  return cluster;
+}
+
+function stepsOf(keepers: readonly WithPgkeeper[], side: string): readonly Figure[] {
+  return merged(keepers.flatMap((keeper) => keeper.crashSteps())).map((figure) => ({
+    ...figure,
+    name: `${figure.name}, ${side}`,
+  }));
 }
 
 /** Each cluster goes first in every other pair, because a run inherits the disk writes of the one before. */

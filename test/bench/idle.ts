@@ -31,7 +31,7 @@ function costOfNode(node: TestNode): NodeCost {
 
 /** Measures worker and guard together, in a settled cluster with default settings and no writes. */
 export async function measureIdle(site: Site, seconds: number, runs: number): Promise<readonly Figure[]> {
-  const cluster = await site.managed({ keepaliveTime: '5s' });
+  const cluster = await site.managed({ keepaliveMs: 5000 });
   await delay(warmUpMs);
   const samples: (NodeCost & { readonly isMaster: boolean; readonly cpuPerMinute: number })[] = [];
   for (let run = 0; run < runs; run++) {
@@ -51,7 +51,7 @@ export async function measureIdle(site: Site, seconds: number, runs: number): Pr
       values: own.map((sample) => sample[key]),
     });
     return [
-      figure('CPU a minute', 's', 'cpuPerMinute'),
+      figure(role === 'master' ? 'CPU a minute (target: 0.3)' : 'CPU a minute', 's', 'cpuPerMinute'),
       figure('sum of resident memory', 'MB', 'residentMb'),
       figure('resident memory, shared pages counted once', 'MB', 'distinctMb'),
     ];

@@ -8,7 +8,7 @@ import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { whyNoHosts } from '../support/hosts.js';
 import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
-import { type Figure, figureTables, type Results, ratioTable } from './figure.js';
+import { type Figure, figureTables, merged, type Results, ratioTable } from './figure.js';
 import { measureGate } from './gate.js';
 import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
@@ -24,11 +24,15 @@ const cases = {
     runs: 15,
     what: 'a master silent from a random moment: the time beyond T, against a failover by hand',
   },
+  freeze1s: { runs: 9, what: 'the same at T = 1 s' },
   nodes5: { runs: 3, what: 'a crash with 5 nodes, against 3 nodes' },
   nodes9: { runs: 3, what: 'a crash with 9 nodes, against 3 nodes' },
   replicas: { runs: 3, what: 'a crash with 3 nodes and 8 replicas, against 3 nodes alone' },
   pgbench: { runs: 5, what: 'a crash under pgbench, against the same by hand' },
-  slow: { runs: 3, what: 'a crash with round trips of 20 ms, against the same by hand; needs root' },
+  slow: {
+    runs: 3,
+    what: 'a crash with round trips of 20 and 60 ms, against the same by hand; counts them; needs root',
+  },
   gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
@@ -114,10 +118,7 @@ async function roleChecks(runs: number): Promise<readonly Figure[]> {
   const all: Figure[] = [];
   for (let done = 0; done < runs; done++)
     all.push(...(await measureRoleChecks(cluster, Number(values.http))));
-  return all.slice(0, all.length / runs).map((figure) => ({
-    ...figure,
-    values: all.filter(({ name }) => name === figure.name).flatMap((one) => one.values),
-  }));
+  return merged(all);
 }
 
 async function throughHaproxy(runs: number): Promise<readonly Figure[]> {
@@ -125,11 +126,12 @@ async function throughHaproxy(runs: number): Promise<readonly Figure[]> {
   return measureHaproxy(cluster, site.startWriter(cluster), runs);
 }
 
-await run(['crash', 'switchover', 'freeze'], () =>
+await run(['crash', 'switchover', 'freeze', 'freeze1s'], () =>
   measureThreeNodes(site, {
     crash: runsOf('crash'),
     switchover: runsOf('switchover'),
     freeze: runsOf('freeze'),
+    freeze1s: runsOf('freeze1s'),
   }),
 );
 await run(['nodes5'], (runs) => measureManyNodes(site, { nodes: 5 }, 1.5, runs));

@@ -1,45 +1,78 @@
-/** The benchmark cases that compare a time without writes with a base, measured in turns. */
+/** The benchmark cases that compare a time without writes with a base. */
+import type { TestCluster } from '../../src/testbed/cluster.js';
 import { ByHand } from './by-hand.js';
-import type { Figure, Results } from './figure.js';
+import { type Figure, median, type Ratio, type Results } from './figure.js';
 import { createPgbenchTables, pgbenchClients } from './pgbench.js';
-import { failoverTimeMs, type Layout, type Site } from './site.js';
-import { inTurns } from './turns.js';
+import type { Layout, Site } from './site.js';
+import { betweenBases, inTurns, type Times } from './turns.js';
 import { WithPgkeeper } from './with-pgkeeper.js';
 
 const byHand = 'crash, by hand';
-const roundTripMs = 20;
+const sameByHand = 'the same, by hand';
+/** The first gives the ratio. The difference between the two gives the number of round trips. */
+const roundTripsMs = [20, 60] as const;
+/** T = 1 s. */
+const shortTimes: Layout = { keepaliveMs: 333 };
 
-function lostRows(what: string, keeper: WithPgkeeper): Figure {
+export function lostRows(what: string, keeper: WithPgkeeper): Figure {
   return { name: `${what}: acknowledged rows lost, all runs`, unit: 'rows', values: [keeper.lostRows] };
 }
 
-/** The three cases share one cluster and one floor. A case with 0 runs is left out. */
+/** The cases share one base. A case with 0 runs is left out. */
 export async function measureThreeNodes(
   site: Site,
-  runs: Readonly<Record<'crash' | 'switchover' | 'freeze', number>>,
+  runs: Readonly<Record<'crash' | 'switchover' | 'freeze' | 'freeze1s', number>>,
 ): Promise<Results> {
-  const keeper = new WithPgkeeper(site, await site.managed());
-  const hand = new ByHand(site, await site.unmanaged());
-  const beyondT = async () => (await keeper.freeze()) - failoverTimeMs;
-  // The floor runs between the others, while the cluster with workers has to rest anyway.
-  const floor = { name: byHand, measure: () => hand.crash() };
-  const cases = [
-    { name: 'crash', runs: runs.crash, measure: () => keeper.crash(), target: 1.5 },
-    { name: 'switchover', runs: runs.switchover, measure: () => keeper.switchover(), target: 2 },
-    { name: 'silent master, beyond T', runs: runs.freeze, measure: beyondT, target: 2 },
-  ].filter((one) => one.runs > 0);
-  const times = await inTurns(cases.flatMap((one) => [{ ...floor, runs: one.runs }, one]));
-  const base = times.filter((_, i) => i % 2 === 0).flat();
-  return {
-    ratios: cases.map(({ name, target }, i) => ({
-      name,
-      values: times[2 * i + 1] ?? [],
-      baseName: byHand,
-      base,
-      target,
-    })),
-    figures: [...keeper.crashSteps(), lostRows('3 nodes', keeper)],
+  const cases: Pick<Ratio, 'name' | 'values'>[] = [];
+  const figures: Figure[] = [];
+  const measureOn = async (
+    what: string,
+    layout: Layout,
+    faults: readonly (readonly [name: string, runs: number, fault: 'crash' | 'switchover' | 'freeze'])[],
+  ) => {
+    const chosen = faults.filter(([, count]) => count > 0);
+    if (chosen.length === 0) return;
+    const keeper = new WithPgkeeper(site, await site.managed(layout), layout);
+    const times = await inTurns(
+      chosen.map(([name, count, fault]) => ({ name, runs: count, measure: () => keeper[fault]() })),
+    );
+    cases.push(...chosen.map(([name], i) => ({ name, values: times[i] ?? [] })));
+    figures.push(...keeper.crashSteps(), lostRows(what, keeper));
+    await site.clear();
   };
+  const { bases } = await betweenBases(
+    site,
+    Math.max(...Object.values(runs)),
+    async (count) => {
+      const hand = new ByHand(site, await site.unmanaged());
+      return inTurns([{ name: byHand, runs: count, measure: () => hand.crash() }]);
+    },
+    async () => {
+      await measureOn('3 nodes', {}, [
+        ['crash', runs.crash, 'crash'],
+        ['switchover', runs.switchover, 'switchover'],
+        ['silent master, beyond T', runs.freeze, 'freeze'],
+      ]);
+      await measureOn('3 nodes at T = 1 s', shortTimes, [
+        ['silent master at T = 1 s, beyond T', runs.freeze1s, 'freeze'],
+      ]);
+    },
+  );
+  const base = bases[0] ?? [];
+  return { ratios: cases.map((one) => ({ ...one, baseName: byHand, base, target: 1.5 })), figures };
+}
+
+/** Crashes the master of a new cluster with workers. */
+export async function crashesOn(
+  site: Site,
+  cluster: TestCluster,
+  name: string,
+  runs: number,
+  isBusy = false,
+): Promise<{ readonly keeper: WithPgkeeper; readonly values: readonly number[] }> {
+  const keeper = new WithPgkeeper(site, cluster);
+  const [values = []] = await inTurns([{ name, runs, measure: () => keeper.crash(isBusy) }]);
+  return { keeper, values };
 }
 
 export async function measureManyNodes(
@@ -50,42 +83,84 @@ export async function measureManyNodes(
 ): Promise<Results> {
   const more = layout.replicas === undefined ? '' : ` and ${layout.replicas} replicas`;
   const [name, baseName] = [`crash with ${layout.nodes} nodes${more}`, 'crash with 3 nodes'];
-  const many = new WithPgkeeper(site, await site.managed(layout));
-  const three = new WithPgkeeper(site, await site.managed());
-  const [values = [], base = []] = await inTurns([
-    { name, runs, measure: () => many.crash() },
-    { name: baseName, runs, measure: () => three.crash() },
-  ]);
-  return { ratios: [{ name, values, baseName, base, target }], figures: [lostRows(name, many)] };
+  const { measured, bases } = await betweenBases(
+    site,
+    runs,
+    async (count) => [(await crashesOn(site, await site.managed(), baseName, count)).values],
+    async () => crashesOn(site, await site.managed(layout), name, runs),
+  );
+  return {
+    ratios: [{ name, values: measured.values, baseName, base: bases[0] ?? [], target }],
+    figures: [lostRows(name, measured.keeper)],
+  };
 }
 
 export async function measureUnderPgbench(site: Site, runs: number): Promise<Results> {
   const name = `crash under pgbench, ${pgbenchClients} clients`;
-  const [managed, unmanaged] = [await site.managed(), await site.unmanaged()];
-  for (const cluster of [managed, unmanaged]) await createPgbenchTables(cluster.node('n1').server);
-  const keeper = new WithPgkeeper(site, managed);
-  const { ratios, figures } = await compareCrashes(name, keeper, new ByHand(site, unmanaged), runs, true);
+  const withTables = async (cluster: TestCluster) => {
+    await createPgbenchTables(cluster.node('n1').server);
+    return cluster;
+  };
+  const { measured, bases } = await betweenBases(
+    site,
+    runs,
+    async (count) => {
+      const hand = new ByHand(site, await withTables(await site.unmanaged()));
+      return inTurns([{ name: sameByHand, runs: count, measure: () => hand.crash(true) }]);
+    },
+    async () => crashesOn(site, await withTables(await site.managed()), name, runs, true),
+  );
+  const { keeper, values } = measured;
   const wins = `${name}: the announced next master won, of ${runs}`;
-  return { ratios, figures: [...figures, { name: wins, unit: 'times', values: [keeper.announcedWins] }] };
+  return {
+    ratios: [{ name, values, baseName: sameByHand, base: bases[0] ?? [], target: null }],
+    figures: [lostRows(name, keeper), { name: wins, unit: 'times', values: [keeper.announcedWins] }],
+  };
 }
 
 export async function measureSlowLinks(site: Site, runs: number): Promise<Results> {
-  const keeper = new WithPgkeeper(site, await site.managed({ roundTripMs }));
-  const hand = new ByHand(site, await site.unmanaged({ roundTripMs }));
-  return compareCrashes(`crash with round trips of ${roundTripMs} ms`, keeper, hand, runs, false);
-}
-
-async function compareCrashes(
-  name: string,
-  keeper: WithPgkeeper,
-  hand: ByHand,
-  runs: number,
-  isBusy: boolean,
-): Promise<Results> {
-  const baseName = 'the same, by hand';
-  const [values = [], base = []] = await inTurns([
-    { name, runs, measure: () => keeper.crash(isBusy) },
-    { name: baseName, runs, measure: () => hand.crash(isBusy) },
-  ]);
-  return { ratios: [{ name, values, baseName, base, target: null }], figures: [lostRows(name, keeper)] };
+  const [near, far] = roundTripsMs;
+  const layout = { roundTripMs: near };
+  const nameAt = (ms: number) => `crash with round trips of ${ms} ms`;
+  const atBothDelays = (who: string, count: number, crash: () => Promise<number>) =>
+    inTurns(
+      roundTripsMs.map((ms) => ({
+        name: `${nameAt(ms)}, ${who}`,
+        runs: count,
+        measure: () => site.setRoundTrip(ms).then(crash),
+      })),
+    );
+  const { measured, bases } = await betweenBases(
+    site,
+    runs,
+    async (count) => {
+      const hand = new ByHand(site, await site.unmanaged(layout));
+      return atBothDelays('by hand', count, () => hand.crash());
+    },
+    async () => {
+      const keeper = new WithPgkeeper(site, await site.managed(layout));
+      return { keeper, times: await atBothDelays('with pgkeeper', runs, () => keeper.crash()) };
+    },
+  );
+  // Each round trip in sequence adds the difference of the two delays. All other work takes the same time.
+  const roundTrips = (who: string, [atNear = [], atFar = []]: Times): Figure => ({
+    name: `round trips from the kill to the first write, ${who}`,
+    unit: 'round trips',
+    values: [(median(atFar) - median(atNear)) / (far - near)],
+    digits: 1,
+  });
+  return {
+    ratios: roundTripsMs.map((ms, i) => ({
+      name: nameAt(ms),
+      values: measured.times[i] ?? [],
+      baseName: sameByHand,
+      base: bases[i] ?? [],
+      target: ms === near ? 2 : null,
+    })),
+    figures: [
+      roundTrips('with pgkeeper', measured.times),
+      roundTrips('by hand', bases),
+      lostRows('crash with slow links', measured.keeper),
+    ],
+  };
 }

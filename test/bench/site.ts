@@ -15,16 +15,15 @@ export interface Layout {
   /** Default: 3. */
   readonly nodes?: number;
   readonly replicas?: number;
-  /** Default: 1 s, which makes T = 3 s. */
-  readonly keepaliveTime?: string;
+  /** T is three times as long. Default: 1 s. */
+  readonly keepaliveMs?: number;
   /** The round trip between two nodes. The client's is half of it. Default: all nodes are on loopback. */
   readonly roundTripMs?: number;
   /** Extra settings for every server of a cluster with workers. */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
-export const keepaliveTimeMs = 1000;
-export const failoverTimeMs = 3 * keepaliveTimeMs;
+export const keepaliveMsOf = ({ keepaliveMs = 1000 }: Layout): number => keepaliveMs;
 
 const namesOf = ({ nodes = 3 }: Layout) => Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
 
@@ -45,7 +44,7 @@ export class Site {
   /** A settled cluster with workers and synchronous replication. n1 is its master. */
   async managed(layout: Layout = {}): Promise<TestCluster> {
     const cluster = await this.#cluster(layout, {
-      keepaliveTime: layout.keepaliveTime ?? `${keepaliveTimeMs}ms`,
+      keepaliveTime: `${keepaliveMsOf(layout)}ms`,
       syncNames: `ANY 1 (${namesOf(layout).join(', ')})`,
       settings: { ...(layout.replicas === undefined ? {} : replicationRoom), ...layout.settings },
       ...(layout.replicas === undefined ? {} : { makeServers }),
@@ -82,6 +81,13 @@ export class Site {
     return writer;
   }
 
+  /** Changes the round trip of a cluster that was created with one. */
+  async setRoundTrip(roundTripMs: number): Promise<void> {
+    // A round trip crosses the links of two hosts, each in both directions.
+    for (const hosts of this.#hosts)
+      for (const name of hosts.names) await hosts.slow(name, { delayMs: roundTripMs / 4 });
+  }
+
   /** The last log lines of every cluster, for the report of a failed case. */
   logs(): string {
     return this.#clusters.map((cluster) => cluster.logs(40)).join('\n\n');
@@ -113,8 +119,7 @@ export class Site {
     const hosts = new Hosts(names);
     this.#hosts.push(hosts);
     hosts.create();
-    // A round trip crosses the links of two hosts, each in both directions.
-    for (const name of names) await hosts.slow(name, { delayMs: roundTripMs / 4 });
+    await this.setRoundTrip(roundTripMs);
     return hosts;
   }
 }

@@ -7,22 +7,21 @@ import { auditWrites, type Writer } from '../../src/testbed/writer.js';
 import type { Figure } from './figure.js';
 import { underPgbench } from './pgbench.js';
 import { untilReplicasStream } from './replicas.js';
-import { keepaliveTimeMs, type Site } from './site.js';
+import { keepaliveMsOf, type Layout, type Site } from './site.js';
 import { warmUp, writingMs } from './warm-up.js';
-
-/** The least time between two faults. A restarted server votes only once it has run for lease_ttl. */
-const restMs = 3000;
 
 export class WithPgkeeper {
   readonly #site: Site;
   readonly #cluster: TestCluster;
+  readonly #keepaliveMs: number;
   /** Of the crashes: ms from the kill to each step. */
   readonly #steps = new Map<string, number[]>();
   #settledAt = performance.now();
   #lostRows = 0;
   #announcedWins = 0;
 
-  constructor(site: Site, cluster: TestCluster) {
+  constructor(site: Site, cluster: TestCluster, layout: Layout = {}) {
+    this.#keepaliveMs = keepaliveMsOf(layout);
     this.#site = site;
     this.#cluster = cluster;
   }
@@ -48,9 +47,9 @@ export class WithPgkeeper {
     return isBusy ? underPgbench(master.server, run) : run();
   }
 
-  /** From SIGSTOP for the server and its worker, at a random moment between two polls, to the first acknowledged write. */
+  /** From SIGSTOP for the server and its worker, at a random moment between two polls, to the first acknowledged write, minus T. */
   async freeze(): Promise<number> {
-    return this.#failOver(await this.#restedMaster(), 'freeze');
+    return (await this.#failOver(await this.#restedMaster(), 'freeze')) - 3 * this.#keepaliveMs;
   }
 
   /** From the old master's last acknowledged write to the new master's first. */
@@ -71,7 +70,7 @@ export class WithPgkeeper {
       'select name from pgkeeper.node_info where is_nextmaster',
     );
     // T counts from the last answered poll. After a fixed wait, every run would hit the same point between two polls.
-    if (fault === 'freeze') await delay(Math.random() * keepaliveTimeMs);
+    if (fault === 'freeze') await delay(Math.random() * this.#keepaliveMs);
     const { newMaster, outageMs, steps } = await failOver(this.#cluster, writer, fault, 60_000);
     if (fault === 'freeze') {
       master.worker.thaw();
@@ -85,7 +84,8 @@ export class WithPgkeeper {
   }
 
   async #restedMaster(): Promise<TestNode> {
-    await delay(Math.max(0, this.#settledAt + restMs - writingMs - performance.now()));
+    // Rest for T between two faults. A restarted server votes only once it has run for lease_ttl.
+    await delay(Math.max(0, this.#settledAt + 3 * this.#keepaliveMs - writingMs - performance.now()));
     return until('there is a master', () => this.#cluster.master());
   }
 

@@ -55,11 +55,11 @@ function removeLeftovers(): void {
 export class Hosts {
   readonly #id = `${process.pid}x${made++}`;
   readonly #subnet = `10.213.${(process.pid + made) % 250}`;
-  readonly #names: readonly string[];
+  readonly names: readonly string[];
   readonly #slow = new Map<string, SlowLink>();
 
   constructor(names: readonly string[]) {
-    this.#names = names;
+    this.names = names;
   }
 
   create(): void {
@@ -67,7 +67,7 @@ export class Hosts {
     ip('link', 'add', this.#bridge, 'type', 'bridge');
     ip('addr', 'add', `${this.#subnet}.254/24`, 'dev', this.#bridge);
     ip('link', 'set', this.#bridge, 'up');
-    for (const name of this.#names) {
+    for (const name of this.names) {
       const inside = this.#namespace(name);
       const outside = this.#outside(name);
       ip('netns', 'add', inside);
@@ -83,7 +83,7 @@ export class Hosts {
     this.#slow.forEach((link, name) => {
       this.#straighten(name, link);
     });
-    for (const name of this.#names) quietly(() => ip('netns', 'del', this.#namespace(name)));
+    for (const name of this.names) quietly(() => ip('netns', 'del', this.#namespace(name)));
     quietly(() => ip('link', 'del', this.#bridge));
   }
 
@@ -120,7 +120,7 @@ export class Hosts {
 
   /** Cuts a host off from all other hosts. This process can still reach it. */
   isolate(name: string, how: (a: string, b: string) => void = (a, b) => this.cut(a, b)): void {
-    for (const other of this.#names) if (other !== name) how(name, other);
+    for (const other of this.names) if (other !== name) how(name, other);
   }
 
   /**
@@ -154,8 +154,15 @@ export class Hosts {
     this.#in(b, 'route', 'replace', kind, `${this.#address(a)}/32`);
   }
 
-  /** Degrades the link between one host and all others, including this process. */
+  /** Degrades the link between one host and all others, including this process. Replaces an earlier quality. */
   async slow(name: string, quality: WireQuality): Promise<void> {
+    const earlier = this.#slow.get(name);
+    if (earlier === undefined) this.#insertWire(name);
+    else earlier.end();
+    this.#slow.set(name, await SlowLink.join(this.#outside(name), this.#wire(name)[0], quality));
+  }
+
+  #insertWire(name: string): void {
     const [near, far] = this.#wire(name);
     ip('link', 'add', near, 'type', 'veth', 'peer', 'name', far);
     ip('link', 'set', this.#outside(name), 'nomaster');
@@ -165,7 +172,6 @@ export class Hosts {
       writeFileSync(`/proc/sys/net/ipv4/conf/${device}/arp_ignore`, '8');
     ip('link', 'set', near, 'up');
     ip('link', 'set', far, 'master', this.#bridge, 'up');
-    this.#slow.set(name, await SlowLink.join(this.#outside(name), near, quality));
   }
 
   /** Hosts of different groups do not reach each other. */
@@ -179,11 +185,11 @@ export class Hosts {
     this.#slow.forEach((link, name) => {
       this.#straighten(name, link);
     });
-    for (const from of this.#names) {
+    for (const from of this.names) {
       this.#firewall(from, `table ip ${table}; delete table ip ${table}`);
       for (const kind of ['unreachable', 'prohibit'])
         quietly(() => this.#in(from, 'route', 'flush', 'type', kind));
-      for (const to of this.#names) {
+      for (const to of this.names) {
         if (from !== to) quietly(() => this.#in(from, 'neigh', 'del', this.#address(to), 'dev', 'eth0'));
       }
     }
@@ -219,7 +225,7 @@ export class Hosts {
   }
 
   #address(name: string): string {
-    return `${this.#subnet}.${this.#names.indexOf(name) + 1}`;
+    return `${this.#subnet}.${this.names.indexOf(name) + 1}`;
   }
 
   #in(name: string, ...args: readonly string[]): void {
