@@ -274,6 +274,8 @@ export function stateName(k: Keeper): string {
     case 'master':
       return masterState(k, role);
     case 'down':
+      // Other nodes put off their rejoin while this one is between two tries (roles/rejoin-order.ts).
+      if (role.unfinished === true) return 'rejoining';
       // A server that is still being killed may write. Report 'fenced' only afterwards: other nodes rely on
       // it.
       return role.server === 'retired' || role.server === 'starting' ? 'fenced' : 'unreachable';

@@ -25,6 +25,7 @@ import {
   canEstablish,
   flushedBy,
   isEstablished,
+  needsRejoinFirst,
   unableBoundMs,
 } from '../replication/established.js';
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../replication/sync-plan.js';
@@ -242,7 +243,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     return walkNames(k, turn, e);
   }
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
-  if (isUnable && due(k, turn, e.phaseAt + unableBoundMs)) {
+  if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableBoundMs))) {
     if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }

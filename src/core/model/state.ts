@@ -202,9 +202,15 @@ export type Role =
       /** Start no new suspicion before this time. */
       suspectAfter: number;
       /** Since when this server should stream from the master but does not. */
-      strayedSince: number | null;
+      detachedSince: number | null;
       /** The node needs a rejoin but waits, because too few voters would remain. */
-      missed: { readonly source: string; readonly since: number; said: boolean } | null;
+      postponed: {
+        readonly source: string;
+        readonly since: number;
+        /** When another node was last seen to rejoin first. */
+        otherRejoinAt: number;
+        isLogged: boolean;
+      } | null;
       /** Since when it has followed a node whose promotion is unfinished and that is not writable. */
       deadEndSince: number | null;
       /** When this worker last pointed its server at no upstream. */
@@ -213,7 +219,7 @@ export type Role =
       replayedTo: Lsn | null;
       /** Whether the master has the WAL that this standby needs; null = not asked yet. */
       wal: MissingWal | null;
-      saidStrayed: boolean;
+      isDetachmentLogged: boolean;
       receiverEndedAt: number;
       /** When this worker last set the commit hold on its server. */
       heldAt: number;

@@ -138,6 +138,8 @@ export interface WorkerTrace {
   readonly silentMs: number;
   /** The worker shows one of the `fencedStates`. A witness does not report this. */
   readonly fenced: boolean;
+  /** The worker is rewinding or copying its server. */
+  readonly rejoining?: boolean;
 }
 
 /** 'unarmed': no other node can replace this server, or no worker has run yet. 'off': pg_keeper.gate = off. */

@@ -4,6 +4,7 @@
  */
 
 import type { Lsn } from '../formats/lsn.js';
+import { mustBeRemade } from '../history/ranking.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
 import { keepersOf } from '../lease/witness.js';
 import { linkOf, observe, ownLink, votersOf } from '../links/links.js';
@@ -17,6 +18,7 @@ import {
   isOnThisHistory,
   type Observation,
   type Registry,
+  type Voter,
 } from '../model/types.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isConfirmed } from './confirmation.js';
@@ -79,6 +81,21 @@ export function canEstablish(k: Keeper): boolean {
   const held = new Set(heldVoters(k).map((voter) => voter.name));
   const able = votersOf(k).filter(({ kind, name }) => (kind === 'node' ? names : held).has(name));
   return able.length >= neededVotes(k);
+}
+
+/**
+ * True if no majority can follow before one of the held nodes is rewound or copied. That node needs its own
+ * vote for the rejoin, so waiting with the votes gains nothing. `following`: the nodes that were seen to stream.
+ */
+export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boolean {
+  const local = ownLink(k).obs;
+  const needsRejoin = ({ name }: Voter): boolean => {
+    const obs = linkOf(k, name)?.obs;
+    return !!obs && local !== null && !following.has(name) && mustBeRemade(obs, local);
+  };
+  const answering = votersOf(k).filter(({ name }) => linkOf(k, name)?.session === 'open');
+  const able = answering.filter((voter) => !needsRejoin(voter));
+  return able.length < neededVotes(k) && heldVoters(k).some(needsRejoin);
 }
 
 /**

@@ -36,11 +36,11 @@ export function pollServer(session: Session): Observation {
 
 function tracesOf(server: Server): readonly WorkerTrace[] {
   const traces: WorkerTrace[] = [];
-  for (const { kind, owner, shownAs, idleSince, bornAt, locked, fenced } of server.sessions) {
+  for (const { kind, owner, shownAs, idleSince, bornAt, locked, fenced, rejoining } of server.sessions) {
     if (kind !== 'worker') continue;
     const untrackedMs = locked ? 0 : server.clock.ageMs(bornAt);
     const silentMs = server.tracksActivity ? server.clock.ageMs(idleSince) : untrackedMs;
-    traces.push({ name: shownAs ?? owner, silentMs, fenced });
+    traces.push({ name: shownAs ?? owner, silentMs, fenced, rejoining });
   }
   return traces;
 }

@@ -16,6 +16,7 @@ export class Session {
   shownAs: string | null = null;
   /** The worker's application_name says that its server is not a master. */
   fenced = false;
+  rejoining = false;
   configuration: Configuration;
   alive = true;
   /** The client has disconnected. */

@@ -110,7 +110,10 @@ class VoterSession {
     const { session, pending, server } = this;
     if (session === null || pending === null || !session.alive) return;
     session.running = true;
-    if (pending.command.kind === 'observe') session.fenced = server.kind === 'node' && this.#model.fenced;
+    if (pending.command.kind === 'observe') {
+      session.fenced = server.kind === 'node' && this.#model.fenced;
+      session.rejoining = session.fenced && this.#model.rejoining;
+    }
     let answer = pending.steps === null ? answerAtOnce(session, pending.command, this.#host) : null;
     if (answer === null) {
       pending.steps ??= runCommand(session, pending.command, {
@@ -182,6 +185,7 @@ export class SessionsModel implements VoterSessions {
 
   /** Every session on a node shows this from its next poll on. A witness does not report it. */
   fenced = false;
+  rejoining = false;
 
   /** Whether the worker still counts on a session that a reset has ended on the server's side. */
   get count(): number {
@@ -201,6 +205,7 @@ export class SessionsModel implements VoterSessions {
 
   setState(state: string): void {
     this.fenced = fencedStates.includes(state);
+    this.rejoining = state === 'rejoining';
   }
 
   open({ voter, conninfo, database, attempt, witness }: SessionRequest): void {

@@ -114,7 +114,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'two of three nodes start a rejoin at once',
-    replacements: one('core/roles/coming-back.js', 'if (isMissed(k, turn, stray))', 'if (false)'),
+    replacements: one('core/roles/coming-back.js', 'if (mustStay(', 'if (false && mustStay('),
     scenario: 'I17 two of three',
     caughtBy: ['L1'],
   },

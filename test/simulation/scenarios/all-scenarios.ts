@@ -83,6 +83,7 @@ import { lateHoldProofs } from './liveness/late-hold-proofs.js';
 import { longCopies } from './liveness/long-copies.js';
 import { missingWal } from './liveness/missing-wal.js';
 import { removedNodes } from './liveness/removed-nodes.js';
+import { secondFaults } from './liveness/second-faults.js';
 import { stoppedServers } from './liveness/stopped-servers.js';
 import type { Scenario } from './scenario.js';
 
@@ -182,6 +183,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...missingWal,
     ...removedNodes,
     ...stoppedServers,
+    ...secondFaults,
   ],
 };
 

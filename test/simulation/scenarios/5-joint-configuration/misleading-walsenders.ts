@@ -68,7 +68,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     },
     without: {
       rule: 'a node that lacks the promotion counts as streaming only while its replay advances',
-      replacements: one('core/roles/coming-back.js', '!lacksPromotion || stray.moves', 'true'),
+      replacements: one('core/roles/coming-back.js', '!lacksPromotion || standby.moves', 'true'),
       shows: /n5 decided rejoined/,
     },
   },

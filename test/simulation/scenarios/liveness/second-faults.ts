@@ -1,0 +1,104 @@
+/** The only standby of a new master needs a rewind or a copy, and the third node is gone (L1, I17). */
+import { failoverTimeMs } from '../../../../src/core/model/types.js';
+import { one, type Scenario } from '../scenario.js';
+import type { Setting } from '../setting.js';
+import type { Stage } from '../stage.js';
+import { crashesForGood, mustServe } from '../steps/cluster.js';
+
+const setting: Setting = { nodes: 3, names: 'ANY 1 (n1, n2, n3)' };
+
+/** n1 loses power with WAL that no other node has, and n2 takes over. */
+function losesPowerWithWal(stage: Stage): void {
+  stage.isolate('n1');
+  for (let i = 0; i < 20; i++) stage.write('n1');
+  stage.run(50);
+  stage.powerOff('n1');
+  stage.heal('n1');
+  stage.untilMaster('n2');
+  stage.writeThrough('n2');
+  stage.run(5000);
+}
+
+/** Expects a write within T + the rejoin of `name` + lease_ttl + 2 s from now. */
+function expectWritesAfterRejoin(stage: Stage, name: string): void {
+  const settings = { ...stage.host(name).settings, name, seed: 0 };
+  const since = stage.now;
+  stage.forgetDecisions();
+  stage.run(100);
+  mustServe(stage, 120_000);
+  const rejoinMs = Number(stage.expectDecided('rejoined', name).details['tookMs']);
+  const boundMs = failoverTimeMs(settings) + rejoinMs + settings.leaseTtlMs + 2000;
+  const tookMs = Math.round(stage.now - since);
+  stage.expect(`writes resume within ${boundMs} ms, not ${tookMs} ms`, tookMs <= boundMs);
+}
+
+const waitsForSilentVoter = {
+  rule: 'a rejoin does not wait for a voter that has been silent for T',
+  replacements: one('core/roles/rejoin-order.js', 'Math.min(since, lastAlive)', 'since'),
+  shows: /writes resume within/,
+};
+
+export const secondFaults: readonly Scenario[] = [
+  {
+    name: 'L1 a former master boots with WAL that nobody has, and its successor loses power',
+    why: 'the third node commits nothing until the former master is rewound',
+    setting,
+    script(stage) {
+      losesPowerWithWal(stage);
+      stage.bootServerFirst('n1');
+      stage.powerOff('n2');
+      expectWritesAfterRejoin(stage, 'n1');
+    },
+    without: waitsForSilentVoter,
+  },
+  {
+    name: 'L1 a former master boots with WAL that nobody has, and the server of its successor cannot start',
+    why: 'a voter that refuses connections is as absent as a silent one',
+    setting,
+    script(stage) {
+      losesPowerWithWal(stage);
+      stage.bootServerFirst('n1');
+      stage.run(300);
+      crashesForGood(stage, 'n2');
+      expectWritesAfterRejoin(stage, 'n1');
+    },
+  },
+  {
+    name: 'L1 a standby that was promoted by hand returns as the master loses power',
+    why: 'the third node commits nothing until that standby is copied',
+    setting,
+    script(stage) {
+      stage.host('n3').killWorker();
+      stage.isolate('n3');
+      stage.server('n3').recovery.requestPromotion();
+      stage.until('n3 is promoted', () => stage.server('n3').writable);
+      stage.run(20_000);
+      stage.writeThrough('n1');
+      stage.powerOff('n1');
+      stage.heal('n3');
+      stage.host('n3').startWorker();
+      expectWritesAfterRejoin(stage, 'n3');
+    },
+    without: waitsForSilentVoter,
+  },
+  {
+    name: 'I17 the source dies while its only standby is rewound',
+    why: 'the half-rewound server cannot start, so the two other nodes must elect a master with every commit',
+    setting,
+    script(stage) {
+      losesPowerWithWal(stage);
+      const commit = stage.writeThrough('n2');
+      stage.boot('n1');
+      stage.powerOff('n2');
+      stage.until('n1 is half rewound', () => stage.server('n1').broken);
+      stage.powerOff('n3');
+      stage.run(30_000);
+      stage.boot('n2');
+      stage.neverMaster(['n1', 'n2'], 60_000);
+      stage.boot('n3');
+      mustServe(stage, 60_000);
+      stage.until('n1 is whole', () => !stage.server('n1').broken, 180_000);
+      stage.expectOn(commit, ['n1', 'n2', 'n3']);
+    },
+  },
+];
