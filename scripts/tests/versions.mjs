@@ -31,6 +31,7 @@ const versionFiles = [
   'servers/registry-upgrade',
   'servers/registry-writers',
   'servers/resignation',
+  'servers/round-trips',
   'servers/schema-drift',
   'servers/vote-sessions',
 ];

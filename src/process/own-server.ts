@@ -91,12 +91,12 @@ export class LocalServer implements OwnServer {
     const retired = async () => {
       if (this.#stopped?.holds() === true)
         return this.#mark(marks, await this.#disk.responds('data', markBoundMs));
+      const responds = this.#disk.responds('data', markBoundMs);
       // Create standby.signal first, so that a supervisor's restart between the two steps starts no master. A
       // failure is ignored, because a disk that accepts no file must not keep the server alive.
       await this.#control.hinderWritableStart();
-      const killed = killServer(this.#disk.dataDirectory, endBoundMs);
-      const responds = this.#disk.responds('data', markBoundMs);
-      if (!(await killed)) throw new Error('some server processes are still running');
+      if (!(await killServer(this.#disk.dataDirectory, endBoundMs)))
+        throw new Error('some server processes are still running');
       if (await this.#takesWrites())
         throw new Error(
           'the server still accepts writes, but none of its processes was found in its data directory',

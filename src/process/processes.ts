@@ -4,7 +4,17 @@
  * processes as alive.
  */
 import { execFileSync } from 'node:child_process';
-import { type BigIntStats, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import {
+  type BigIntStats,
+  closeSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  readSync,
+  realpathSync,
+  statSync,
+} from 'node:fs';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { textOf } from './text-of.js';
@@ -35,7 +45,7 @@ function fromProc(dataDirectory: string): readonly ServerProcess[] {
   for (const entry of readdirSync('/proc')) {
     if (!/^\d+$/.test(entry)) continue;
     try {
-      const stat = readFileSync(`/proc/${entry}/stat`, 'utf8');
+      const stat = statLineOf(entry);
       const [, name = '', state = '', parent = '0'] = /^\d+ \((.*)\) (\S) (\d+)/s.exec(stat) ?? [];
       // Some packages start the server through a wrapper, whose name only contains the usual one.
       if (!/postgres|postmaster/.test(name) || state === 'Z' || state === 'X') continue;
@@ -52,6 +62,19 @@ function fromProc(dataDirectory: string): readonly ServerProcess[] {
     }
   }
   return found;
+}
+
+/** Has room for the pid, the name, the state and the parent. */
+const statBuffer = Buffer.alloc(128);
+
+/** A failover waits for scans of all processes, and readFileSync would take three times as long. */
+function statLineOf(pid: string): string {
+  const file = openSync(`/proc/${pid}/stat`, 'r');
+  try {
+    return statBuffer.toString('latin1', 0, readSync(file, statBuffer, 0, statBuffer.length, null));
+  } finally {
+    closeSync(file);
+  }
 }
 
 interface Identity {

@@ -185,7 +185,8 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
   }
   if (due(k, turn, e.since + waitMs)) return true;
   // These two servers show how the better candidate gets on. More polls would take CPU from it.
-  for (const link of [ownLink(k), first ?? ownLink(k)]) observe(k, turn, link, 50 * Math.max(1, place));
+  for (const link of [ownLink(k), first ?? ownLink(k)])
+    observe(k, turn, link, (rankDelayMs / 2) * Math.max(1, place));
   watchVoters(k, turn);
   return false;
 }

@@ -237,7 +237,8 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);
   // A witness has no WAL, so it gets the cluster state only when k members have all WAL up to it.
   if (isKept) writeToWitnesses(k, turn, row);
-  if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e)) {
+  const isFlushed = isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept;
+  if (isFlushed && isConfirmed(k, turn, e)) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
     enterPhase(k, e, 'names');
     return walkNames(k, turn, e);
@@ -251,7 +252,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   const late = !isKept && due(k, turn, e.phaseAt + patienceMs(k, e));
   if (late && degrade(k, turn, e, e.sync)) return;
   // This comes last, because a poll that waits for the flush keeps the session busy.
-  observe(k, turn, ownLink(k), 3, awaitFlush(k, e.writtenLsn, e.sync));
+  observe(k, turn, ownLink(k), isFlushed ? 100 : 3, awaitFlush(k, e.writtenLsn, e.sync));
 }
 
 /** True if k members have flushed `lsn`, and every member's confirmations can be trusted. */

@@ -41,7 +41,8 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   // With all votes a claim keeps its epoch.
   const wantsMore = needsMoreVotes(k) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
   const boundMs = voteBoundOf(k, e, wantsMore);
-  if (!due(k, turn, e.phaseAt + boundMs)) tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e));
+  if (!due(k, turn, e.phaseAt + boundMs))
+    tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k));
   const needed = neededVotes(k);
   const held = heldVoters(k);
   // Send the polls that the `freeze` phase needs while the other votes are still on their way.
@@ -88,9 +89,14 @@ function votePauseMs(k: Keeper, e: Election): number {
   return Math.max(k.now - e.phaseAt < 150 ? 8 : 25, Math.min(100, e.roundTripMs / 2));
 }
 
+/** A try waits on the voter, so the vote passes to this worker as soon as the old master frees it. */
+function voteWaitMs(k: Keeper): number {
+  return Math.min(50, Math.floor(pollDeadlineMs(k.settings) / 4));
+}
+
 /**
- * True while a request for a vote is unanswered. A vote takes several round trips, so a distant or slow voter
- * answers long after the others have refused. Giving up earlier would end its session in every round.
+ * True while a request for a vote is unanswered. A distant or slow voter answers long after the others have
+ * refused. Giving up earlier would end its session in every round.
  */
 function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Voter[]): boolean {
   return asked.some(({ name }) => {

@@ -108,8 +108,8 @@ export function renewVotes(k: Keeper, turn: Turn): void {
   }
 }
 
-/** Tries for every vote not held, each at most every `everyMs`. */
-export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyMs: number): void {
+/** Tries for every vote not held, with a pause of `everyMs` after a refusal. Each try may wait for `waitMs`. */
+export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyMs: number, waitMs = 0): void {
   for (const voter of voters) {
     const link = linkOf(k, voter.name);
     if (link === undefined || link.session !== 'open' || link.vote !== null) continue;
@@ -119,7 +119,7 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
       continue;
     }
     if (due(k, turn, link.refusedAt + everyMs) && isIdle(link))
-      send(k, turn, link, { kind: 'try-vote', nodes: [...everybody(k.registry).keys()] });
+      send(k, turn, link, { kind: 'try-vote', nodes: [...everybody(k.registry).keys()], waitMs });
   }
 }
 

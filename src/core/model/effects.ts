@@ -16,8 +16,11 @@ export type Awaited =
 export type Command =
   | { readonly kind: 'observe'; readonly wait?: Awaited }
   | { readonly kind: 'renew' }
-  /** `nodes`: whose resignations to report. Getting the vote drops this worker's own resignation. */
-  | { readonly kind: 'try-vote'; readonly nodes: readonly string[] }
+  /**
+   * `nodes`: whose resignations to report. `waitMs`: how long the server may wait for the vote to become free.
+   * Getting the vote drops this worker's own resignation.
+   */
+  | { readonly kind: 'try-vote'; readonly nodes: readonly string[]; readonly waitMs?: number }
   /**
    * Frees the vote. Before that, the session takes the locks for this worker's resignation (resignation.ts)
    * and for its notice to `noticeTo` (lease/notice.ts). It keeps no other lock.

@@ -40,6 +40,11 @@ export interface OpenOptions {
   readonly ownPasswordOnly?: boolean;
   /** The target is PgBouncer's admin console, which does not accept SQL. */
   readonly adminConsole?: boolean;
+  /**
+   * Sends each statement at once, without waiting for the answer to the previous one. The server runs them in
+   * order, each in its own transaction, also after one has failed. Close such a client with discardClient.
+   */
+  readonly pipeline?: boolean;
 }
 
 /** The server that a conninfo names, or the first of several. Throws ConninfoError. */
@@ -84,6 +89,7 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
     sslnegotiation: 'postgres' as const,
     enableChannelBinding: keywords.get('channel_binding') === 'require',
     scramMaxIterations: mostScramIterations,
+    pipeline: options.pipeline === true,
     // `pg` takes PGOPTIONS in place of an empty value.
     options: keywords.get('options') || (process.env['PGOPTIONS'] ? ' ' : ''),
     ...(replication === undefined ? {} : { replication: String(replication) }),

@@ -8,19 +8,19 @@ import { changeDeadlineMs } from '../../core/links/turn.js';
 import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { holdNames } from '../../core/model/types.js';
-import { isCommandSessionSql, isWorkerSessionSql } from '../client/worker-role.js';
-import { activitySql } from './activity.js';
+import { sqlStateOf } from '../client/failure.js';
+import { endSessions } from './end-sessions.js';
 import { proveHold } from './hold-proof.js';
 import { unlessLockTableIsFull } from './lock-table.js';
 import { shortRetryInterval } from './observation.js';
-import { isOperatorsLock, resumeLockClass } from './operator-lock.js';
+import { together } from './pipeline.js';
 import { endPause, writeRequest } from './planned-work.js';
 import { observe, observeWitness } from './poll.js';
-import { findWal, isFailoverRequest, readFailoverRequest, readWish } from './questions.js';
+import { findWal, readFailoverRequest, readWish } from './questions.js';
 import { report, writeFlags, writeSync, writeVoters } from './registry-writes.js';
-import { CommandError, noRight, type SessionContext } from './session-context.js';
+import { CommandError, noRight, recoveryEnded, type SessionContext } from './session-context.js';
 import { release, renew, tryVote } from './votes.js';
-import { waitFor } from './waiting.js';
+import { observeAfter } from './waiting.js';
 import { keepOnWitness } from './witness.js';
 import { writeEpoch } from './write-epoch.js';
 
@@ -33,21 +33,20 @@ export async function runCommand(
 ): Promise<Answer> {
   switch (command.kind) {
     case 'observe':
-      return unlessLockTableIsFull(session, async () => {
-        if (command.wait !== undefined) await waitFor(session, command.wait);
-        return observe(session);
-      });
+      return unlessLockTableIsFull(session, () =>
+        command.wait === undefined ? observe(session) : observeAfter(session, command.wait),
+      );
     case 'renew':
       return renew(session);
     case 'try-vote':
-      return tryVote(session, command.nodes);
+      return tryVote(session, command);
     case 'release':
       return release(session, command);
     case 'follow':
       return follow(session, command.conninfo, command.slots ?? null);
     case 'reset-retry':
-      await alterSystem(session, 'wal_retrieve_retry_interval', null);
-      return reload(session);
+      await together([alterSystem(session, 'wal_retrieve_retry_interval', null), reload(session)]);
+      return done;
     case 'clear-fence':
       return clearFence(session);
     case 'set-names':
@@ -111,19 +110,20 @@ async function reload(session: SessionContext): Promise<Answer> {
   return done;
 }
 
-/** Throws unless pg_is_in_recovery() equals `wanted`. Returns primary_slot_name. */
-async function requireRecovery(session: SessionContext, wanted: boolean): Promise<string> {
-  const { rows } = await session.client.query<{ recovering: boolean; slot: string }>(
-    `select pg_is_in_recovery() as recovering, current_setting('primary_slot_name') as slot`,
-  );
-  if (rows[0]?.recovering !== wanted) {
-    throw new CommandError(
-      'speaks',
-      wanted ? 'the server is no longer in recovery' : 'the server is in recovery',
-    );
-  }
-  return rows[0].slot;
+/**
+ * Throws unless the server is in recovery. The failure leaves the session in an aborted transaction, so the
+ * server also refuses every statement that was sent behind this one.
+ */
+async function requireRecovery({ client }: SessionContext): Promise<void> {
+  await client.query('begin; select pg_is_wal_replay_paused(); commit').catch((error: unknown) => {
+    if (sqlStateOf(error) !== recoveryEnded) throw error;
+    throw new CommandError('speaks', 'the server is no longer in recovery');
+  });
 }
+
+/** Reloads unless this standby's slot is missing from `$1`. Returns a row if it did. */
+const reloadWithSlotSql = `select pg_reload_conf() where $1::text[] is null
+  or current_setting('primary_slot_name') = any($1::text[] || array[''])`;
 
 /** `slots` are the slots of the new upstream server. Null means that there is no server to stream from. */
 async function follow(
@@ -131,13 +131,16 @@ async function follow(
   conninfo: string,
   slots: readonly string[] | null,
 ): Promise<Answer> {
-  const slot = await requireRecovery(session, true);
-  await alterSystem(session, 'primary_conninfo', conninfo);
+  const [, , , reloaded] = await together([
+    requireRecovery(session),
+    alterSystem(session, 'primary_conninfo', conninfo),
+    alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval),
+    session.client.query(reloadWithSlotSql, [slots]),
+  ]);
   // Slots are not replicated, so the new upstream server may lack the one that this standby uses.
-  if (slots !== null && slot !== '' && !slots.includes(slot))
-    await alterSystem(session, 'primary_slot_name', '');
-  await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);
-  return reload(session);
+  if (reloaded.rows.length === 0)
+    await together([alterSystem(session, 'primary_slot_name', ''), reload(session)]);
+  return done;
 }
 
 /**
@@ -194,27 +197,12 @@ async function promptStandbys({ client }: SessionContext): Promise<void> {
     .catch(() => undefined);
 }
 
-const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
-
-/**
- * Terminates client sessions. It spares the workers' sessions, and an operator's session that requested the
- * failover or resume. It spares idle sessions on a standby, because they do not block replay and they survive
- * the promotion. It also spares pgkeeper's commands there: their statements are short, and they would report
- * the standby as unreachable while an operator asks why an election is blocked. Only a superuser can terminate a superuser's session.
- */
-async function endSessions(session: SessionContext): Promise<void> {
-  await session.client.query(`with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity a
-    where backend_type = 'client backend' and pid <> pg_backend_pid() and not ${isWorkerSessionSql}
-      and not (pg_is_in_recovery() and (state is not distinct from 'idle' or ${isCommandSessionSql}))
-      and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = usesysid
-        and (me.rolsuper or not theirs.rolsuper))
-      and not exists (select from pg_locks l where l.pid = a.pid and (${isFailoverRequest} or ${isResume}))`);
-}
-
 async function resumeReplay(session: SessionContext): Promise<Answer> {
-  await requireRecovery(session, true);
-  await session.client.query('select pg_wal_replay_resume()');
-  await endSessions(session);
+  await together([
+    requireRecovery(session),
+    session.client.query('select pg_wal_replay_resume()'),
+    endSessions(session),
+  ]);
   return done;
 }
 
@@ -234,7 +222,7 @@ async function promote(
   session: SessionContext,
   { conninfo, names }: Extract<Command, { kind: 'promote' }>,
 ): Promise<Answer> {
-  await requireRecovery(session, true);
+  await requireRecovery(session);
   if (names !== null) await alterSystem(session, 'synchronous_standby_names', names);
   await alterSystem(session, 'primary_conninfo', conninfo);
   await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);

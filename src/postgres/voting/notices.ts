@@ -3,7 +3,6 @@
  * keep one too long.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Heed } from '../../core/model/effects.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import type { SessionContext } from './session-context.js';
 import { checkPid, signalLockKeys } from './votes.js';
@@ -30,23 +29,23 @@ const endSql = `select pg_terminate_backend(a.pid) ${giversSql}
 const endPolls = 5;
 
 /** Whether another worker has given notice to this worker on that server. */
-export async function isUnderNotice(session: SessionContext, heed: Exclude<Heed, 'no'>): Promise<boolean> {
-  const keys = signalLockKeys(session, 'notice', session.ownName);
-  if (!(await findsNotice(session, keys))) return false;
-  if (heed === 'ask' || (await session.client.query(endSql, keys)).rowCount === 0) return true;
-  for (let poll = 0; poll < endPolls; poll++) {
-    await delay(2);
-    if (!(await findsNotice(session, keys))) return false;
-  }
-  return true;
-}
-
-async function findsNotice(session: SessionContext, values: [number, number]): Promise<boolean> {
+export async function hasNotice(session: SessionContext): Promise<boolean> {
   const { rows } = await session.client.query<{ pid: number; found: boolean }>({
     name: 'renew',
     text: renewSql,
-    values,
+    values: signalLockKeys(session, 'notice', session.ownName),
   });
   checkPid(session, rows[0]?.pid ?? -1);
   return rows[0]?.found !== false;
+}
+
+/** Terminates the sessions that hold a notice to this worker. Returns true when no notice is left. */
+export async function endNotices(session: SessionContext): Promise<boolean> {
+  const keys = signalLockKeys(session, 'notice', session.ownName);
+  if ((await session.client.query(endSql, keys)).rowCount === 0) return false;
+  for (let poll = 0; poll < endPolls; poll++) {
+    await delay(2);
+    if (!(await hasNotice(session))) return true;
+  }
+  return false;
 }

@@ -65,7 +65,7 @@ const replicationSql = `pg_stat_replication as materialized (select a.applicatio
     from pg_stat_get_wal_senders() w join pg_stat_activity a using (pid))`;
 
 /** True if a standby has read all its WAL, so that its startup process waits for more. */
-const waitsForWalSql = `exists (select from pg_stat_activity where backend_type = 'startup'
+export const waitsForWalSql = `exists (select from pg_stat_activity where backend_type = 'startup'
     and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream', 'RecoveryWalAll'))`;
 
 const walReceiverSql = `(select json_build_object('status', status, 'host', sender_host, 'port', sender_port, 'ageMs',

@@ -6,7 +6,15 @@ import type { Observation } from '../../core/model/types.js';
 import { queryWithDeadline } from '../client/connect.js';
 import { withForkPoint } from './fork-point.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
-import { CommandError, lockTimeout, noRight, type SessionContext } from './session-context.js';
+import { together } from './pipeline.js';
+import {
+  CommandError,
+  lockTimeout,
+  noRight,
+  recoveryConflict,
+  recoveryEnded,
+  type SessionContext,
+} from './session-context.js';
 import { checkPid } from './votes.js';
 import {
   knowsWitnessTable,
@@ -24,13 +32,6 @@ export const keepsReadersOut = `l.mode = 'AccessExclusiveLock' and l.relation = 
   and l.database = (select oid from pg_database where datname = current_database())`;
 
 const undefinedTable = '42P01';
-/**
- * The poll conflicted with replay on a standby. The conflict is over by the next poll, and the session keeps
- * its vote.
- */
-const recoveryConflict = '40001';
-/** Raised by pg_is_wal_replay_paused() if the server leaves recovery in the middle of a poll. */
-const recoveryEnded = '55000';
 
 export async function observe(session: SessionContext): Promise<Answer> {
   const { client, witness } = session;
@@ -100,13 +101,15 @@ async function progressOf({ client, isWritable }: SessionContext): Promise<Progr
 type Progress = Partial<Pick<ObservationRow, 'wal_receiver' | 'at_end' | 'received' | 'position'>>;
 
 async function observeOnce(session: SessionContext): Promise<Observation> {
-  const progress = await progressOf(session);
-  // A named statement is planned once per session, which cuts the time of a poll to an eighth.
-  const { rows } = await session.client.query<ObservationRow>({
-    name: session.schemaKnown ? 'poll' : 'poll_without_registry',
-    text: observeSql(session.schemaKnown),
-    values: [session.applicationName(), session.systemIdentifier],
-  });
+  const [progress, { rows }] = await together([
+    progressOf(session),
+    // A named statement is planned once per session, which cuts the time of a poll to an eighth.
+    session.client.query<ObservationRow>({
+      name: session.schemaKnown ? 'poll' : 'poll_without_registry',
+      text: observeSql(session.schemaKnown),
+      values: [session.applicationName(), session.systemIdentifier],
+    }),
+  ]);
   const row = rows[0];
   if (row === undefined) throw new CommandError('speaks', 'the poll returned no row');
   checkPid(session, row.pid);

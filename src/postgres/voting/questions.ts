@@ -16,9 +16,10 @@ export const isFailoverRequest = isOperatorsLock(operatorLockClass, 'pgkeeper.fa
  * standby, or `pgkeeper failover`).
  */
 export async function readFailoverRequest(session: SessionContext): Promise<Answer> {
-  const { rows } = await session.client.query<{ request: number | null }>(
-    `select max(l.objid::bigint)::int as request from pg_locks l where ${isFailoverRequest}`,
-  );
+  const { rows } = await session.client.query<{ request: number | null }>({
+    name: 'failover_request',
+    text: `select max(l.objid::bigint)::int as request from pg_locks l where ${isFailoverRequest}`,
+  });
   const request = rows[0]?.request ?? null;
   return {
     kind: 'failover-request',

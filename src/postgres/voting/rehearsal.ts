@@ -1,10 +1,20 @@
-/**
- * Warms up writeEpoch. Its first real call comes during a failover, and V8 takes longer to compile it than
- * the write takes. So a worker runs it once in advance, on a fake session.
- */
+/** Runs parts of a failover in advance and without effect, because their first run is much slower than later ones. */
 import type { Registry } from '../../core/model/types.js';
+import { endSessions } from './end-sessions.js';
+import { readFailoverRequest } from './questions.js';
 import type { SessionContext } from './session-context.js';
+import { readChecks } from './votes.js';
+import { waitingQueryOf } from './waiting.js';
 import { writeEpoch } from './write-epoch.js';
+
+/** Makes a new session plan the statements of an election. A failure shows again when they are needed. */
+export function rehearseElection(session: SessionContext, isLocal: boolean): void {
+  const statements: Promise<unknown>[] = [readChecks(session)];
+  if (isLocal) statements.push(readFailoverRequest(session), endSessions(session, 'plan'));
+  else if (session.witness === null)
+    statements.push(session.client.query(waitingQueryOf({ kind: 'streaming', host: '', port: 0 }, 0)));
+  void Promise.allSettled(statements);
+}
 
 const basis: Registry = {
   epoch: 1,
@@ -35,7 +45,7 @@ const answer = {
   lsn: '0/0',
 };
 
-/** Nothing reaches a server. */
+/** V8 takes longer to compile writeEpoch than the write takes. Nothing reaches a server. */
 export async function rehearseEpoch(): Promise<void> {
   const query = async () => ({ command: 'SELECT', rowCount: 1, rows: [answer] });
   const session = { client: { query }, ownName: 'n1' } as unknown as SessionContext;

@@ -9,6 +9,10 @@ import type { LinkFailure, Observation, Registry } from '../../core/model/types.
 export const noRight = '42501';
 /** SQLSTATE lock_not_available. */
 export const lockTimeout = '55P03';
+/** The statement conflicted with replay on a standby. The conflict ends with it, and the session keeps its vote. */
+export const recoveryConflict = '40001';
+/** Raised by pg_is_wal_replay_paused() on a server that has left recovery. */
+export const recoveryEnded = '55000';
 
 export class CommandError extends Error {
   readonly kind: LinkFailure;

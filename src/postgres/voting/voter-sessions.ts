@@ -16,7 +16,9 @@ import { runCommand } from './commands.js';
 import { CutRecovery } from './cut-recovery.js';
 import { linkFailureOf } from './link-failure.js';
 import { LocalReports } from './local-reports.js';
-import { isUnderNotice } from './notices.js';
+import { endNotices, hasNotice } from './notices.js';
+import { together } from './pipeline.js';
+import { rehearseElection } from './rehearsal.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { type Backend, backendSql, type Connection } from './vote-transfer.js';
 import { witnessSessionPrefix } from './witness.js';
@@ -81,6 +83,7 @@ set default_transaction_read_only = off;
 set default_transaction_isolation = 'read committed';
 set search_path = pg_catalog;
 set jit = off;
+set plan_cache_mode = force_generic_plan;
 ${unloggedSql}`;
 }
 
@@ -118,6 +121,7 @@ export class PostgresVoterSessions implements VoterSessions {
         applicationName: this.#applicationName(witness),
         connectTimeoutMs: this.#options.connectTimeoutMs(),
         startupTimeoutMs: this.#options.startupTimeoutMs(),
+        pipeline: true,
         ...(conninfo === null ? { whenFull: 'any-sender' as const } : {}),
       });
     const client = await open();
@@ -154,6 +158,7 @@ export class PostgresVoterSessions implements VoterSessions {
           ? (context, events, state) => this.#reports.send(context, target, events, state)
           : null,
     };
+    rehearseElection(session.context, conninfo === null);
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
   }
 
@@ -243,12 +248,30 @@ export class PostgresVoterSessions implements VoterSessions {
   }
 }
 
-async function runHeeding(session: SessionContext, command: Command, deadlineMs: number, heed: Heed) {
-  // The check for notices also renews the vote, so a renewal needs no other statement.
-  const isPollAlone = command.kind === 'renew' && heed !== 'no';
-  const answer: Answer = isPollAlone ? { kind: 'renewed' } : await runCommand(session, command, deadlineMs);
-  if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return { answer };
-  return { answer, underNotice: await isUnderNotice(session, heed) };
+interface Outcome {
+  readonly answer: Answer;
+  /** Missing if the command did not check for notices. */
+  readonly underNotice?: boolean;
+}
+
+/**
+ * The check for notices travels with the command, ahead of it. That is early enough, because a renewal counts
+ * from the moment when the command was sent.
+ */
+async function runHeeding(
+  session: SessionContext,
+  command: Command,
+  deadlineMs: number,
+  heed: Heed,
+): Promise<Outcome> {
+  if (heed === 'no') return { answer: await runCommand(session, command, deadlineMs) };
+  const [isFound, answer] = await together([
+    hasNotice(session),
+    // The check also renews the vote, so a renewal needs no other statement.
+    command.kind === 'renew' ? ({ kind: 'renewed' } as const) : runCommand(session, command, deadlineMs),
+  ]);
+  if (answer.kind === 'vote' && !answer.granted) return { answer };
+  return { answer, underNotice: isFound && (heed === 'ask' || !(await endNotices(session))) };
 }
 
 function failureOf(error: unknown) {

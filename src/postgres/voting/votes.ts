@@ -4,7 +4,9 @@ import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { fileSettingNameSql } from '../client/file-settings.js';
 import { activitySql } from './activity.js';
+import { together } from './pipeline.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
+import { stepsSql } from './sleeping.js';
 import { witnessSessionPrefix } from './witness.js';
 
 /** Behind a transaction pooler the backend changes, and such a session cannot hold a vote. */
@@ -24,39 +26,62 @@ export async function renew(session: SessionContext): Promise<Answer> {
  * The lock's key is the cluster's system identifier. On a witness that differs from the server's own. Holders
  * of the lock are counted over all databases. Workers of other clusters on a witness do not count.
  */
-export async function tryVote(session: SessionContext, nodes: readonly string[]): Promise<Answer> {
-  const { client, witness } = session;
-  const key = witness?.systemIdentifier ?? session.systemIdentifier;
-  const prefix = witness === null ? 'pgk \\S+ ' : witnessSessionPrefix(witness);
+export async function tryVote(
+  session: SessionContext,
+  { nodes, waitMs = 0 }: Extract<Command, { kind: 'try-vote' }>,
+): Promise<Answer> {
+  const { client } = session;
   const ttlMs = Math.round(session.leaseTtlMs());
-  const { rows } = await client.query<{ got: boolean }>(
-    `with vote as materialized (
-      select pg_try_advisory_lock(coalesce($1::bigint, (pg_control_system()).system_identifier)) as got)
-    select got, case when got then set_config('idle_session_timeout', $2, false) end from vote`,
-    [key, String(ttlMs)],
-  );
-  // The usual result during an election, some hundred times a second. There is nothing to check or release.
-  if (rows[0]?.got !== true) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
-  const own = signalLockKeys(session, 'resigned', session.ownName);
-  const values = [key, `^${prefix}(.*)$`, session.applicationName(), ...own];
-  const [facts] = (await client.query<Facts>(factsSql, values)).rows;
+  const [isLocked, [facts, isPending]] = await together([
+    tryLock(session, ttlMs, waitMs),
+    readChecks(session),
+  ]);
+  if (!isLocked) return { kind: 'vote', ttlMs, granted: false, birthAgeMs: 0, resigned: [] };
   const left = facts?.holders === 1 ? facts.left : [];
   if (left.length > 0) await client.query('select pg_terminate_backend(unnest($1::int[]))', [left]);
-  const granted =
-    facts?.holders === 1 && left.length === 0 && (witness !== null || (await isInForce(session)));
+  const granted = facts?.holders === 1 && left.length === 0 && (!isPending || (await reloadInVain(session)));
   const hasResigned = facts?.resigned === true;
   if (!granted) await release(session, { resigns: hasResigned, noticeTo: session.noticeTo });
   else {
-    if (hasResigned) await client.query(takeBackSql, own);
     // The vote replaces the notice: no other worker can renew here while this one holds the vote.
-    if (session.noticeTo !== null)
-      await client.query(takeBackSql, signalLockKeys(session, 'notice', session.noticeTo));
+    const signals = [
+      ...(hasResigned ? [signalLockKeys(session, 'resigned', session.ownName)] : []),
+      ...(session.noticeTo === null ? [] : [signalLockKeys(session, 'notice', session.noticeTo)]),
+    ];
+    await together(signals.map((keys) => client.query(takeBackSql, keys)));
     session.noticeTo = null;
   }
   const resigned = nodes.filter((name) =>
     facts?.signals.includes(signalLockKeys(session, 'resigned', name).join(' ')),
   );
   return { kind: 'vote', ttlMs, granted, birthAgeMs: Number(facts?.age ?? 0), resigned };
+}
+
+function lockKeyOf({ witness, systemIdentifier }: SessionContext): string | null {
+  return witness?.systemIdentifier ?? systemIdentifier;
+}
+
+const lockSql = `${stepsSql('pg_try_advisory_lock(coalesce($1::bigint, (pg_control_system()).system_identifier))', '$3::int')}
+  select set_config('idle_session_timeout', $2, false) from steps where is_met`;
+
+async function tryLock(session: SessionContext, ttlMs: number, waitMs: number): Promise<boolean> {
+  const values = [lockKeyOf(session), String(ttlMs), waitMs];
+  return (await session.client.query({ name: 'vote', text: lockSql, values })).rows.length > 0;
+}
+
+/** Only a session with the lock has this timeout. */
+const hasLockSql = `current_setting('idle_session_timeout') <> '0'`;
+
+/** The checks travel with the request for the lock. They read nothing unless the session has got it. */
+export function readChecks(session: SessionContext): Promise<[Facts | undefined, boolean]> {
+  return together([readFacts(session), session.witness === null && isConninfoPending(session)]);
+}
+
+async function readFacts(session: SessionContext): Promise<Facts | undefined> {
+  const prefix = session.witness === null ? 'pgk \\S+ ' : witnessSessionPrefix(session.witness);
+  const resignation = signalLockKeys(session, 'resigned', session.ownName);
+  const values = [lockKeyOf(session), `^${prefix}(.*)$`, session.applicationName(), ...resignation];
+  return (await session.client.query<Facts>({ name: 'vote_facts', text: factsSql, values })).rows[0];
 }
 
 /**
@@ -106,27 +131,32 @@ const factsSql = `with ${activitySql},
       or a.backend_start < (select backend_start from pg_stat_activity where pid = pg_backend_pid())
         and octet_length(a.application_name) < 63 and substring(a.application_name from $2) = substring($3::text from $2)) as left,
     pg_backend_pid() in (select pid from own) as resigned,
-    array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as signals`;
+    array(select l.classid || ' ' || l.objid from locks l join ours using (pid) where l.objsubid = 2) as signals
+  where ${hasLockSql}`;
 
 /**
- * Whether the primary_conninfo in the files is in effect. No vote is granted until it is. The holder of the
- * vote reads and overwrites that setting, which records the last candidate and any request to promote. A
+ * Whether the primary_conninfo in the files is not in effect yet. No vote is granted until it is. The holder of
+ * the vote reads and overwrites that setting, which records the last candidate and any request to promote. A
  * previous holder's write shows only after the postmaster has reloaded, and that worker may have died before
  * the reload. If the files have an error, a reload applies nothing, so the value in effect counts.
  */
-async function isInForce({ client }: SessionContext): Promise<boolean> {
+async function isConninfoPending({ client }: SessionContext): Promise<boolean> {
   const stored = await client
-    .query<{ differs: boolean | null }>(
-      `select current_setting('primary_conninfo') <> (select setting from pg_file_settings
+    .query<{ differs: boolean | null }>({
+      name: 'vote_conninfo',
+      text: `select current_setting('primary_conninfo') <> (select setting from pg_file_settings
         where ${fileSettingNameSql} = 'primary_conninfo' order by seqno desc limit 1)
-        and exists (select from pg_file_settings where applied) as differs`,
-    )
+        and exists (select from pg_file_settings where applied) as differs where ${hasLockSql}`,
+    })
     .catch((error: unknown) => {
       if ((error as { readonly code?: unknown }).code === noRight) return null;
       throw error;
     });
-  if (stored?.rows[0]?.differs !== true) return true;
-  // A value on the server's command line overrides every file, and no reload changes it.
+  return stored?.rows[0]?.differs === true;
+}
+
+/** Reloads the files. Returns true if that cannot help, because the server's command line sets primary_conninfo. */
+async function reloadInVain({ client }: SessionContext): Promise<boolean> {
   const { rows } = await client.query<{ source: string }>(
     `select source, pg_reload_conf() from pg_settings where name = 'primary_conninfo'`,
   );
@@ -149,18 +179,19 @@ export async function release(
   const none: (number | null)[] = [null, null];
   const resignation = resigns ? signalLockKeys(session, 'resigned', session.ownName) : none;
   const notice = noticeTo === null ? none : signalLockKeys(session, 'notice', noticeTo);
-  const [signals] = (
-    await client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
+  const [freed, { rows }] = await together([
+    client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
       ...resignation,
       ...notice,
-    ])
-  ).rows;
+    ]),
+    client.query<{ left: number }>(
+      `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
+    ),
+  ]);
+  const [signals] = freed.rows;
   session.noticeTo = signals?.bridged === true ? noticeTo : null;
   // Withdraw a notice that had a gap, because the other worker may have renewed its vote in that gap.
   if (session.noticeTo === null && signals?.noticed === true) await client.query(takeBackSql, notice);
-  const { rows } = await client.query<{ left: number }>(
-    `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,
-  );
   if (rows[0]?.left !== 0)
     throw new CommandError('closed', 'the session still holds an advisory lock after releasing its vote');
   return { kind: 'released', hasNotice: session.noticeTo !== null };

@@ -1,40 +1,58 @@
-/** Waits on a server's session for a condition that is expected within milliseconds. */
+/** Polls a server after waiting for a condition that is expected within milliseconds. */
 import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
 import { formatLsn } from '../../core/formats/lsn.js';
 import type { Awaited } from '../../core/model/effects.js';
-import type { SessionContext } from './session-context.js';
+import type { Answer } from '../../core/model/events.js';
+import { sqlStateOf } from '../client/failure.js';
+import { together } from './pipeline.js';
+import { observe } from './poll.js';
+import { recoveryConflict, type SessionContext } from './session-context.js';
+import { stepMs, stepsSql } from './sleeping.js';
 
 const longestWaitMs = 100;
-const waitStepMs = 2;
 
-/** Repeats a cheap query until it returns true or the time is up. The poll that follows shows which. */
-export async function waitFor(session: SessionContext, wait: Awaited): Promise<void> {
+/** The poll shows whether the condition was met or the time was up. */
+export async function observeAfter(session: SessionContext, wait: Awaited): Promise<Answer> {
+  if (wait.kind === 'writable') {
+    await untilWritable(session);
+    return observe(session);
+  }
+  const waited = session.client.query(waitingQueryOf(wait, longestWaitMs)).catch((error: unknown) => {
+    if (sqlStateOf(error) !== recoveryConflict) throw error;
+  });
+  const [, answer] = await together([waited, observe(session)]);
+  return answer;
+}
+
+/** Uses many short statements, because the snapshot of a long one could hold up the rest of the replay. */
+async function untilWritable({ client }: SessionContext): Promise<void> {
   const until = performance.now() + longestWaitMs;
-  const { text, values } = questionOf(wait);
   for (;;) {
-    const { rows } = await session.client.query<{ reached: boolean | null }>({
-      name: wait.kind,
-      text,
-      values,
+    const { rows } = await client.query<{ recovering: boolean }>({
+      name: 'writable',
+      text: 'select pg_is_in_recovery() as recovering',
     });
-    if (rows[0]?.reached === true || performance.now() > until) return;
-    await delay(waitStepMs);
+    if (rows[0]?.recovering === false || performance.now() > until) return;
+    await delay(stepMs);
   }
 }
 
-function questionOf(wait: Awaited): { readonly text: string; readonly values: unknown[] } {
-  switch (wait.kind) {
-    case 'writable':
-      return { text: 'select not pg_is_in_recovery() as reached', values: [] };
-    case 'streaming':
-      return {
-        text: `select status = 'streaming' and sender_host = $1 and sender_port = $2 as reached from pg_stat_wal_receiver`,
-        values: [wait.host, wait.port],
-      };
-    case 'flushed':
-      return {
-        text: `select count(*) >= $2 as reached from pg_stat_get_wal_senders() where state = 'streaming' and flush_lsn >= $1::pg_lsn and sent_lsn >= $1::pg_lsn`,
-        values: [formatLsn(wait.lsn), wait.count],
-      };
-  }
+const sleepUntilSql = (condition: string): string =>
+  `${stepsSql(condition, '$3::int')} select count(*)::int - 1 as looks from steps`;
+
+const streamingSql = sleepUntilSql(`(select (receiver).status = 'streaming' and (receiver).sender_host = $1
+  and (receiver).sender_port = $2 from (select pg_stat_get_wal_receiver() as receiver where step >= 0 offset 0) r)`);
+
+const flushedSql =
+  sleepUntilSql(`(select count(*) >= $2 from (select pg_stat_get_wal_senders() as sender where step >= 0) s
+  where (sender).state = 'streaming' and (sender).flush_lsn >= $1::pg_lsn and (sender).sent_lsn >= $1::pg_lsn)`);
+
+export function waitingQueryOf(
+  wait: Exclude<Awaited, { kind: 'writable' }>,
+  boundMs: number,
+): pg.QueryConfig {
+  if (wait.kind === 'streaming')
+    return { name: wait.kind, text: streamingSql, values: [wait.host, wait.port, boundMs] };
+  return { name: wait.kind, text: flushedSql, values: [formatLsn(wait.lsn), wait.count, boundMs] };
 }

@@ -96,7 +96,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A4',
     replacements: one(
       'core/election/new-epoch.js',
-      'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
+      'if (isFlushed && isConfirmed(k, turn, e))',
       'if (true)',
     ),
     scenario: 'A4 a commit between',
@@ -139,7 +139,7 @@ export const mutationsOfData: readonly Mutation[] = [
       },
       {
         file: 'core/election/new-epoch.js',
-        find: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
+        find: 'if (isFlushed && isConfirmed(k, turn, e))',
         replace: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
       },
     ],
