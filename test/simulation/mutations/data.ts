@@ -94,11 +94,7 @@ export const mutationsOfData: readonly Mutation[] = [
   {
     name: 'the commit hold is released before the epoch is established',
     schedule: 'A4',
-    replacements: one(
-      'core/election/new-epoch.js',
-      'if (isFlushed && isConfirmed(k, turn, e))',
-      'if (true)',
-    ),
+    replacements: one('core/election/new-epoch.js', 'if (isFlushed && isConfirmed(k, turn, e))', 'if (true)'),
     scenario: 'A4 a commit between',
     caughtBy: ['S2', 'S3', 'S4', 'S1'],
   },

@@ -68,7 +68,7 @@ export const witnesses: readonly Scenario[] = [
         ...one('core/election/new-epoch.js', 'if (isKept)\n        writeToWitnesses', 'writeToWitnesses'),
         ...one(
           'core/election/new-epoch.js',
-          'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
+          'if (isFlushed && isConfirmed(k, turn, e))',
           'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
         ),
       ],

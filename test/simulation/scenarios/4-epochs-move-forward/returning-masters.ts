@@ -51,7 +51,7 @@ export const returningMasters: readonly Scenario[] = [
       rule: 'the commit hold is released only when the epoch is established',
       replacements: one(
         'core/election/new-epoch.js',
-        'if (isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept && isConfirmed(k, turn, e))',
+        'if (isFlushed && isConfirmed(k, turn, e))',
         'if (isKept)',
       ),
       shows: /^S[1234]: |nobody acknowledges it/,
