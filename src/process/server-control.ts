@@ -421,11 +421,22 @@ class LocalServerControl implements ServerControl {
   }
 
   rewind(source: string): Promise<RewindOutcome> {
-    return rewindTo({ source, dataDirectory: this.#data, program: this.#program('pg_rewind') });
+    return rewindTo({
+      source,
+      dataDirectory: this.#data,
+      program: this.#program('pg_rewind'),
+      nodes: this.nodes(),
+    });
   }
 
   #copyRequest(source: string, mayEmpty: boolean): CopyRequest {
-    return { source, mayEmpty, dataDirectory: this.#data, binDirectory: this.#binDirectory() };
+    return {
+      source,
+      mayEmpty,
+      dataDirectory: this.#data,
+      binDirectory: this.#binDirectory(),
+      nodes: this.nodes(),
+    };
   }
 
   async prepareCopy(source: string, mayEmpty: boolean): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * Fills an empty folder with a base backup of a running server. Uses clone_command if one is set, else
  * pg_basebackup if it is installed, and otherwise the backup functions (backup-functions.ts). Gives up when the
- * source stops answering.
+ * source is lost.
  */
 
 import { existsSync, symlinkSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { copyThroughFunctions } from './backup-functions.js';
 import { fillByCommand } from './clone-command.js';
-import type { FillOptions } from './fill-options.js';
+import type { CloneCommand, FillOptions } from './fill-options.js';
 import { flushTree } from './flush-tree.js';
 import { whileAnswering } from './source-watch.js';
 
@@ -20,22 +20,31 @@ export function hasBaseBackup(binDirectory: string): boolean {
 }
 
 /** Resolves with the name of the method used, when the copy is on the disk. pg_basebackup flushes its own. */
-export function fillCopy(options: FillOptions, folder: string): Promise<string> {
-  const work = (signal: AbortSignal) => fill({ ...options, signal }, folder);
-  return whileAnswering(options.source, work, options.signal, options.silentMs);
+export async function fillCopy(options: FillOptions, folder: string): Promise<string> {
+  const { command } = options;
+  if (command !== undefined && command.text.trim() !== '') {
+    const clone = (signal: AbortSignal) => tryCommand({ ...options, signal }, command, folder);
+    if (await whileAnswering({ ...options, survivesRestart: true }, clone)) return 'clone_command';
+  }
+  return whileAnswering(options, (signal) => fillFromSource({ ...options, signal }, folder));
 }
 
-async function fill(options: FillOptions, folder: string): Promise<string> {
-  const { source, command } = options;
-  if (command !== undefined && command.text.trim() !== '')
-    try {
-      await fillByCommand(options, command, folder);
-      await flushTree(folder);
-      return 'clone_command';
-    } catch (error) {
-      if (command.onFailure === undefined || options.signal?.aborted === true) throw error;
-      command.onFailure(messageOf(error));
-    }
+/** False if the command has failed, and the source is to be copied directly. */
+async function tryCommand(options: FillOptions, command: CloneCommand, folder: string): Promise<boolean> {
+  try {
+    await fillByCommand(options, command, folder);
+    await flushTree(folder);
+    return true;
+  } catch (error) {
+    if (command.onFailure === undefined || options.signal?.aborted === true) throw error;
+    command.onFailure(messageOf(error));
+    return false;
+  }
+}
+
+async function fillFromSource(options: FillOptions, folder: string): Promise<string> {
+  const { source, signal } = options;
+  if (signal?.aborted === true) throw new Error('the copy was interrupted');
   if (!hasBaseBackup(options.binDirectory)) {
     if (options.walDirectory !== undefined) symlinkSync(options.walDirectory, join(folder, 'pg_wal'));
     await copyThroughFunctions(source, folder, options);

@@ -1,4 +1,6 @@
 /** The options for copying a server into an empty folder, common to all methods. */
+import type { KnownNode } from '../known-nodes.js';
+
 export interface CopyProgress {
   readonly doneBytes: number;
   /** An estimate; null while unknown. */
@@ -34,4 +36,6 @@ export interface FillOptions {
   readonly signal?: AbortSignal;
   /** The copy is aborted when the source has not answered for this long. */
   readonly silentMs?: number;
+  /** The copy is aborted sooner when one of these nodes has replaced a silent source as master. */
+  readonly nodes?: readonly KnownNode[];
 }

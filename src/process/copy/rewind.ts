@@ -15,6 +15,7 @@ import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
 import { lastValue } from '../configuration-file.js';
 import { readDataDirectory } from '../data-directory.js';
 import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
+import type { KnownNode } from '../known-nodes.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { textOf } from '../text-of.js';
@@ -49,11 +50,14 @@ export interface RewindRequest {
   readonly source: string;
   readonly dataDirectory: string;
   readonly program: string;
+  /** The rewind is aborted when one of these nodes has replaced a silent source as master. */
+  readonly nodes?: readonly KnownNode[];
 }
 
 /**
  * The server must have been stopped cleanly. Its configuration files are preserved. Returns 'failed' for a
- * permanent failure. Throws if a retry may work and the data are still intact.
+ * permanent failure. Throws if the source was lost or refused the connection. That source may no longer be the
+ * master, so the copy that half-rewound data need must look for the master first.
  */
 export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   const { source, dataDirectory, program } = request;
@@ -72,7 +76,7 @@ export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
     if (lockedFolders.length > 0)
       return { kind: 'failed', reason: `the server's user may not write to ${lockedFolders.join(', ')}` };
     const outcome = await rewindUnlocked(request);
-    if (outcome.kind === 'failed' && !outcome.changed && outcome.passes) throw new Error(outcome.reason);
+    if (outcome.kind === 'failed' && outcome.passes) throw new Error(outcome.reason);
     return outcome;
   } finally {
     await relock();
@@ -181,10 +185,11 @@ async function run(request: RewindRequest, options: readonly string[]): Promise<
 }
 
 async function runWith(
-  { source, dataDirectory, program }: RewindRequest,
+  request: RewindRequest,
   options: readonly string[],
   access: ProgramAccess,
 ): Promise<Ran> {
+  const { dataDirectory, program } = request;
   // pg_rewind would run crash recovery in single-user mode, which refuses to run on a standby.
   const args = [
     '--no-ensure-shutdown',
@@ -199,7 +204,7 @@ async function runWith(
   const search = new AbortController();
   const timer = setTimeout(() => isChanged() || search.abort(), searchBoundMs);
   try {
-    const result = await whileAnswering(source, async (signal) => {
+    const result = await whileAnswering(request, async (signal) => {
       const ran = await runProgram(program, args, {
         deadlineMs: null,
         asOwnerOf: dataDirectory,

@@ -1,72 +1,121 @@
 /**
- * Watches the source during a rewind or a copy, and aborts the work if the source stops answering. pg_rewind
- * and pg_basebackup would wait forever for a hung server, because its kernel keeps the connection alive. A
- * source that is merely busy still answers.
+ * Watches the source during a rewind or a copy, and aborts the work if the source is lost. pg_rewind and
+ * pg_basebackup would wait forever for a hung server, because its kernel keeps the connection alive. A host that
+ * has lost power does not close the connection either, even after its boot. A source that is merely busy still
+ * answers.
  */
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure, speaksProtocol } from '../../postgres/client/failure.js';
+import { findMaster, type KnownNode } from '../known-nodes.js';
 
-const pauseMs = 3000;
+const pauseMs = 1000;
 const askBoundMs = 5000;
-/** About ten unanswered polls. A failover that replaces the source is over long before that. */
+/** A source that nobody has replaced may only be cut off for a while, and a copy may have taken hours. */
 const silenceBoundMs = 30_000;
 
-interface SourceWatch {
-  readonly signal: AbortSignal;
-  end(): void;
+export interface WatchOptions {
+  readonly source: string;
+  /** The nodes that are asked for a new master while the source is silent. */
+  readonly nodes?: readonly KnownNode[];
+  readonly signal?: AbortSignal;
+  /** The work is aborted when the source has not answered for this long. */
+  readonly silentMs?: number;
+  /** The work has no connection to the source that a restart would break. */
+  readonly survivesRestart?: boolean;
 }
 
-/** Aborts the signal after `silentMs` without an answer. */
-function watchSource(source: string, silentMs: number): SourceWatch {
-  const controller = new AbortController();
-  let answeredAt = performance.now();
-  let timer: NodeJS.Timeout | null = null;
-  let ended = false;
-  const poll = async () => {
-    if (await answers(source)) answeredAt = performance.now();
-    if (ended) return;
-    if (performance.now() - answeredAt >= silentMs) controller.abort();
-    else timer = setTimeout(() => void poll(), Math.min(pauseMs, silentMs / 5));
-  };
-  timer = setTimeout(() => void poll(), Math.min(pauseMs, silentMs / 5));
-  return {
-    signal: controller.signal,
-    end: () => {
-      ended = true;
-      if (timer !== null) clearTimeout(timer);
-    },
-  };
+interface Leadership {
+  readonly master: string;
+  readonly epoch: number;
 }
 
-async function answers(source: string): Promise<boolean> {
+interface Answer {
+  /** The start time of the postmaster. Null if the server refused the session. */
+  readonly startedAt: string | null;
+  readonly leadership: Leadership | null;
+}
+
+/** Null if the source is silent. */
+async function ask(source: string, readsState: boolean): Promise<Answer | null> {
+  const options = { applicationName: 'pgkeeper copy', connectTimeoutMs: askBoundMs };
   try {
-    const client = await openClient(source, {
-      applicationName: 'pgkeeper copy',
-      connectTimeoutMs: askBoundMs,
+    return await withClient(source, options, async (client) => {
+      const sql = 'select extract(epoch from pg_postmaster_start_time())::text as started_at';
+      const { rows } = await queryWithDeadline(client, sql, [], askBoundMs);
+      const startedAt = (rows[0] as { readonly started_at: string }).started_at;
+      return { startedAt, leadership: readsState ? await leadershipOn(client) : null };
     });
-    await queryWithDeadline(client, 'select 1', [], askBoundMs);
-    discardClient(client);
-    return true;
   } catch (error) {
-    return speaksProtocol(classifyFailure(error).kind);
+    return speaksProtocol(classifyFailure(error).kind) ? { startedAt: null, leadership: null } : null;
   }
 }
 
-/** Runs `work` while watching the source. If the source stopped answering, the error says so. */
+/** Null if the cluster state cannot be read. */
+function leadershipOn(client: pg.Client): Promise<Leadership | null> {
+  return queryWithDeadline(
+    client,
+    'select master, epoch::float8 from pgkeeper.cluster_state',
+    [],
+    askBoundMs,
+  ).then(
+    ({ rows }) => (rows[0] as Leadership | undefined) ?? null,
+    () => null,
+  );
+}
+
+/** The name of another node that is the master of a later epoch, or null. */
+function successorOf({ master, epoch }: Leadership, nodes: readonly KnownNode[]): Promise<string | null> {
+  return findMaster(nodes, master).then(
+    (found) => (found.epoch > epoch ? found.name : null),
+    () => null,
+  );
+}
+
+/** Resolves with the reason once the source is lost. Rejects when `ended` is aborted. */
+async function untilLost(options: WatchOptions, first: Answer | null, ended: AbortSignal): Promise<string> {
+  const { source, nodes = [], silentMs = silenceBoundMs, survivesRestart = false } = options;
+  const leadership = first?.leadership ?? null;
+  let startedAt = first?.startedAt ?? null;
+  let answeredAt = performance.now();
+  for (;;) {
+    await delay(Math.min(pauseMs, silentMs / 5), undefined, { signal: ended });
+    const answer = await ask(source, false);
+    if (answer !== null) {
+      answeredAt = performance.now();
+      startedAt ??= answer.startedAt;
+      if (!survivesRestart && answer.startedAt !== null && answer.startedAt !== startedAt)
+        return 'the source has restarted';
+      continue;
+    }
+    if (performance.now() - answeredAt >= silentMs)
+      return `the source has not answered for ${silentMs / 1000} s`;
+    const successor = leadership === null ? null : await successorOf(leadership, nodes);
+    if (successor !== null) return `the source does not answer, and ${successor} is the master now`;
+  }
+}
+
+/** Runs `work` while watching the source. If the source was lost, the error says how. */
 export async function whileAnswering<T>(
-  source: string,
+  options: WatchOptions,
   work: (signal: AbortSignal) => Promise<T>,
-  outer?: AbortSignal,
-  silentMs = silenceBoundMs,
 ): Promise<T> {
-  const watch = watchSource(source, silentMs);
-  const signal = outer === undefined ? watch.signal : AbortSignal.any([watch.signal, outer]);
+  const [lost, ended] = [new AbortController(), new AbortController()];
+  // Ask before the work connects, so that no restart can come between the two unnoticed.
+  const first = await ask(options.source, (options.nodes ?? []).length > 0);
+  untilLost(options, first, ended.signal).then(
+    (reason) => lost.abort(reason),
+    () => undefined,
+  );
   try {
-    return await work(signal);
+    return await work(
+      options.signal === undefined ? lost.signal : AbortSignal.any([lost.signal, options.signal]),
+    );
   } catch (error) {
-    if (!watch.signal.aborted) throw error;
-    throw new Error(`the source has not answered for ${silentMs / 1000} s; giving up`, { cause: error });
+    if (!lost.signal.aborted) throw error;
+    throw new Error(`${lost.signal.reason}; giving up`, { cause: error });
   } finally {
-    watch.end();
+    ended.abort();
   }
 }

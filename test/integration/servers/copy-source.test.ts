@@ -26,6 +26,7 @@ import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { skipLoudly } from '../../support/skip.js';
+import { StallingProxy } from '../../support/stalling-proxy.js';
 import { startKilled } from '../../support/start-killed.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
@@ -93,6 +94,26 @@ describe('a source that is lost while it is copied', { concurrency: false }, () 
       if (!source.isRunning()) await startKilled(source);
     });
   }
+
+  test('the copy fails if the source restarts without closing the connection, as after a power loss', async (context) => {
+    if (!hasBaseBackup) return skipLoudly(context, 'there is no pg_basebackup that could be slowed down');
+    const proxy = new StallingProxy(source);
+    await proxy.listen();
+    context.after(() => proxy.end());
+    const copying = copyFrom({
+      source: `host=127.0.0.1 port=${proxy.port} user=postgres dbname=postgres`,
+      dataDirectory: data,
+      binDirectory: installation.binDirectory,
+      rateLimit: '1M',
+    });
+    const failed = assert.rejects(copying, /the source has restarted/);
+    await until('the copy has started', () => existsSync(join(`${data}.pgkeeper-copy`, 'base')));
+    proxy.stall();
+    source.kill();
+    await startKilled(source);
+    await failed;
+    assert.equal(readFileSync(join(data, 'precious'), 'utf8'), 'x');
+  });
 
   test('the source can be copied although clients use every connection', async (context) => {
     if (!hasBaseBackup)
