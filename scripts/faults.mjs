@@ -17,14 +17,24 @@ const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          run only the files of test/faults whose path contains it
                    (default: run all, and write docs/internals/faults.md)
   --case TEXT      run only the cases whose name in docs/internals/faults.md contains TEXT
+  --jobs N         run N files at a time, except those that load the machine (default 1)
   --bin DIR        use the PostgreSQL programs in DIR
   --records FILE   save the measurements and all events as JSON lines`;
 const { values, positionals } = readArguments({
   usage,
-  options: { case: { type: 'string' }, bin: { type: 'string' }, records: { type: 'string' } },
+  numbers: ['jobs'],
+  options: {
+    jobs: { type: 'string', default: '1' },
+    case: { type: 'string' },
+    bin: { type: 'string' },
+    records: { type: 'string' },
+  },
   positionals: 1,
 });
 const [pattern = ''] = positionals;
+const filesAtOnce = Number(values.jobs);
+if (!Number.isInteger(filesAtOnce) || filesAtOnce < 1)
+  wrongUsage(`--jobs takes a whole number from 1, not "${values.jobs}"`, usage);
 
 installDependencies();
 compile();
@@ -36,7 +46,7 @@ const paceOf = measurePace();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
-  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks power-cuts double-faults sync-off gate one-address'.split(
+  'cuts five-hosts links freezes workers standbys held-up-replay clocks resources saturation disks power-cuts double-faults second-faults sync-off gate one-address nine-hosts'.split(
     ' ',
   );
 const place = ({ name }) => [...order, basename(name)].indexOf(basename(name));
@@ -44,32 +54,39 @@ const jobs = jobsIn('faults', pattern).sort((a, b) => place(a) - place(b));
 if (jobs.length === 0)
   wrongUsage(`no file has "${pattern}" in its path; the files are ${order.join(', ')}`, usage);
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-faults-'));
-const recordsPath = join(folder, 'records');
+const recordsPathOf = ({ name }) => join(folder, basename(name));
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
 
 const began = Date.now();
 const environment = {
   ...server?.environment,
-  PGKEEPER_FAULT_RECORDS: recordsPath,
   PGKEEPER_FAULT_CASE: values.case ?? '',
   ...paceOf(1),
 };
-await round('faults on real hosts', withEnvironment(jobs, environment), {
-  concurrency: 1,
-  timeoutMs: 20 * minute,
+/** These files load the processors or the disk. The others mostly wait for a timeout. */
+const heavy = ['five-hosts', 'nine-hosts', 'saturation', 'disks'];
+const ready = jobs.flatMap((job) =>
+  withEnvironment([job], { ...environment, PGKEEPER_FAULT_RECORDS: recordsPathOf(job) }),
+);
+const alone = ready.filter(({ name }) => filesAtOnce === 1 || heavy.includes(basename(name)));
+const together = ready.filter((job) => !alone.includes(job));
+const timeoutMs = 20 * minute;
+await round(`faults on real hosts, ${filesAtOnce} files at a time`, together, {
+  concurrency: filesAtOnce,
+  timeoutMs,
 });
-const records = existsSync(recordsPath)
-  ? readFileSync(recordsPath, 'utf8')
-      .trim()
-      .split('\n')
-      .map((line) => JSON.parse(line))
-  : [];
+await round('faults on real hosts', alone, { concurrency: 1, timeoutMs });
+const records = jobs
+  .map(recordsPathOf)
+  .filter(existsSync)
+  .flatMap((path) => readFileSync(path, 'utf8').trim().split('\n'))
+  .map((line) => JSON.parse(line));
 if (records.length === 0 && values.case !== undefined && total.failed === 0)
   wrongUsage(`no case has "${values.case}" in its name`, usage);
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
-const page = pageOf(records, { minutes, failed: total.failed });
+const page = pageOf(records, { minutes, filesAtOnce, failed: total.failed });
 if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
   writeFileSync(join(root, 'docs', 'internals', 'faults.md'), page);
 else console.log(`\n${page}`);
