@@ -78,7 +78,7 @@ export function figureTables(figures: readonly Figure[]): readonly string[] {
     });
   const singles = figures
     .filter(({ values }) => values.length === 1)
-    .map((figure) => [figure.name, `${textOf(figure, median(figure.values))} ${figure.unit}`]);
+    .map((figure) => [figure.name, `${textOf(figure, median(figure.values))} ${figure.unit}`.trim()]);
   return [
     ...(spreads.length > 0 ? [table(['figure', 'unit', 'min', 'median', 'max', 'runs'], spreads)] : []),
     ...(singles.length > 0 ? [table(['measured once', 'value'], singles)] : []),

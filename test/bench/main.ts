@@ -1,4 +1,5 @@
 /** `npm run bench`: measures whole clusters over repeated runs on this machine. --help shows the options. */
+import { randomInt } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { readArguments, wrongUsage } from '#arguments';
@@ -13,7 +14,9 @@ import { measureGate } from './gate.js';
 import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
+import { measureRandomFaults } from './random-faults.js';
 import { measureRoleChecks } from './role-checks.js';
+import { measureSecondFaults } from './second-faults.js';
 import { Site } from './site.js';
 
 /** By the name that --only takes. */
@@ -33,6 +36,8 @@ const cases = {
     runs: 3,
     what: 'a crash with round trips of 20 and 60 ms, against the same by hand; counts them; needs root',
   },
+  second: { runs: 2, what: 'the master is lost while another node needs a rewind or a copy; needs root' },
+  random: { runs: 1, what: 'a random fault or repair every 1 to 6 s for 3 minutes; needs root' },
   gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
@@ -46,6 +51,7 @@ const usage = `npm run bench [-- options]
   --runs N          runs of each case
   --freezes N       runs of freeze alone
   --switchovers N   runs of switchover alone
+  --seed N          the faults of random (default: a new seed, which is printed)
   --idle SECONDS    the length of a run of idle (default 45)
   --http SECONDS    the length of a run of http (default 10)
   --bin DIR         PostgreSQL's programs in DIR
@@ -58,11 +64,12 @@ ${Object.entries(cases)
 
 const { values } = readArguments({
   usage,
-  numbers: ['runs', 'freezes', 'switchovers', 'idle', 'http'],
+  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http'],
   options: {
     runs: { type: 'string' },
     freezes: { type: 'string' },
     switchovers: { type: 'string' },
+    seed: { type: 'string' },
     idle: { type: 'string', default: '45' },
     http: { type: 'string', default: '10' },
     only: { type: 'string' },
@@ -74,7 +81,7 @@ const { values } = readArguments({
 const chosen = values.only?.split(',') ?? Object.keys(cases);
 for (const name of chosen)
   if (!Object.hasOwn(cases, name)) wrongUsage(`--only: there is no case "${name}"`, usage);
-for (const name of ['runs', 'freezes', 'switchovers'] as const)
+for (const name of ['runs', 'freezes', 'switchovers', 'seed'] as const)
   if (values[name]?.includes('.')) wrongUsage(`--${name} takes a whole number, not "${values[name]}"`, usage);
 
 /** 0 for a case that is left out. */
@@ -143,6 +150,9 @@ await run(
   (runs) => measureSlowLinks(site, runs),
   () => whyNoHosts() ?? whyNoSlowLinks(),
 );
+await run(['second'], (runs) => measureSecondFaults(site, runs), whyNoHosts);
+const seed = Number(values.seed ?? randomInt(1, 1_000_000));
+await run(['random'], (runs) => measureRandomFaults(site, seed, runs), whyNoHosts);
 await run(
   ['gate'],
   (runs) => measureGate(site, gateFolder(installation) ?? '', runs),

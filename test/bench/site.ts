@@ -7,6 +7,7 @@ import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
+import { FaultScene } from '../support/fault-scene.js';
 import { Hosts } from '../support/hosts.js';
 import { preparedServers } from '../support/prepared-servers.js';
 import { addReplica, untilReplicasStream } from './replicas.js';
@@ -31,6 +32,7 @@ export class Site {
   readonly #installation: PostgresInstallation;
   readonly #clusters: TestCluster[] = [];
   readonly #hosts: Hosts[] = [];
+  readonly #scenes: FaultScene[] = [];
   readonly #writers: Writer[] = [];
 
   constructor(installation: PostgresInstallation) {
@@ -70,6 +72,18 @@ export class Site {
     return cluster;
   }
 
+  /** Three hosts as in the fault suite, each with a client of its own, and with synchronous replication. */
+  async scene(): Promise<FaultScene> {
+    const scene = new FaultScene({
+      nodes: 3,
+      syncNames: 'ANY 1 (n1, n2, n3)',
+      installation: this.#installation,
+    });
+    this.#scenes.push(scene);
+    await scene.create();
+    return scene;
+  }
+
   /** Starts a client that writes to the master of `cluster`, with a pause of 5 ms after each write. */
   startWriter(cluster: TestCluster): Writer {
     // A client that writes lists only the nodes, because a replica never becomes master.
@@ -90,13 +104,16 @@ export class Site {
 
   /** The last log lines of every cluster, for the report of a failed case. */
   logs(): string {
-    return this.#clusters.map((cluster) => cluster.logs(40)).join('\n\n');
+    return [...this.#clusters, ...this.#scenes.map(({ cluster }) => cluster)]
+      .map((cluster) => cluster.logs(40))
+      .join('\n\n');
   }
 
   async clear(): Promise<void> {
     for (const writer of this.#writers.splice(0)) await writer.stop();
     for (const cluster of this.#clusters) await cluster.remove();
     this.#clusters.length = 0;
+    for (const scene of this.#scenes.splice(0)) await scene.remove();
     for (const hosts of this.#hosts.splice(0)) hosts.remove();
   }
 

@@ -18,7 +18,7 @@ import { program } from './command-line.js';
 import { failoverTimeMs, installation, keepaliveMs, leaseTtlMs, untilAllVote } from './failover-cluster.js';
 import { PrimaryProbe } from './fault-primaries.js';
 import { type ClusterFacts, type Prediction, type ToldEvent, toldBy } from './fault-record.js';
-import { guardsOf } from './guards.js';
+import { killGuards, losePower, signalGuardsIn } from './guards.js';
 import { Hosts } from './hosts.js';
 import { preparedServers } from './prepared-servers.js';
 
@@ -101,16 +101,12 @@ export class FaultScene {
     this.hosts.heal();
     await Promise.all(this.cluster.nodes.map(({ worker }) => worker.kill()));
     // Kill the guards, or they would write fence files now that the workers are gone.
-    this.#signalGuards('SIGKILL');
+    this.cluster.nodes.forEach(killGuards);
     await Promise.all(this.cluster.nodes.map(({ server }) => server.remove()));
     this.options.dismantle?.(this.cluster.folder);
     await this.cluster.remove();
     this.hosts.remove();
     this.#removed = true;
-  }
-
-  #signalGuards(signal: NodeJS.Signals): void {
-    for (const pid of this.cluster.nodes.flatMap(guardsOf)) process.kill(pid, signal);
   }
 
   /** Copies the logs to PGKEEPER_FAULT_LOGS, so that they outlive the cluster's folder. */
@@ -130,7 +126,7 @@ export class FaultScene {
     this.primaries.stop();
     for (const client of this.clients.values()) client.stop();
     for (const { worker } of this.cluster.nodes) worker.killNow();
-    this.#signalGuards('SIGKILL');
+    this.cluster.nodes.forEach(killGuards);
     // SIGKILL also ends frozen processes.
     endEverythingIn(this.cluster.folder);
     this.options.dismantle?.(this.cluster.folder);
@@ -208,7 +204,7 @@ export class FaultScene {
 
   /** Freezes a whole host: server, worker and guard. */
   freeze(node: TestNode): void {
-    for (const pid of guardsOf(node)) process.kill(pid, 'SIGSTOP');
+    signalGuardsIn(node.server.folder, 'SIGSTOP');
     node.worker.freeze();
     node.server.freeze();
   }
@@ -216,15 +212,29 @@ export class FaultScene {
   thaw(node: TestNode): void {
     node.server.thaw();
     node.worker.thaw();
-    for (const pid of guardsOf(node)) process.kill(pid, 'SIGCONT');
+    signalGuardsIn(node.server.folder, 'SIGCONT');
   }
 
-  /** Kills server, worker and guard, like a power failure. */
+  /** Kills server, worker and guard. The host closes their connections, and refuses new ones. */
   async killAll(node: TestNode): Promise<void> {
-    for (const pid of guardsOf(node)) process.kill(pid, 'SIGKILL');
+    killGuards(node);
     node.worker.killNow();
     node.server.kill();
     await node.worker.kill();
+  }
+
+  /** Kills every process of a host, a rewind or copy included. The other hosts notice only silence. */
+  async powerOff(node: TestNode): Promise<void> {
+    this.hosts.unplug(node.name);
+    await losePower(node);
+    endEverythingIn(node.server.folder);
+    this.hosts.forgetConnections(node.name);
+  }
+
+  /** The worker starts the server. */
+  powerOn(node: TestNode): void {
+    this.hosts.plug(node.name);
+    node.worker.start();
   }
 
   /** Sleeps for `ms`, scaled up if T is longer than the usual 3 s. */

@@ -29,9 +29,13 @@ export function killGuards(node: TestNode): void {
 }
 
 export function killGuardsIn(folder: string): void {
+  signalGuardsIn(folder, 'SIGKILL');
+}
+
+export function signalGuardsIn(folder: string, signal: NodeJS.Signals): void {
   for (const pid of guardsIn(folder)) {
     try {
-      process.kill(pid, 'SIGKILL');
+      process.kill(pid, signal);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
     }

@@ -52,10 +52,19 @@ function removeLeftovers(): void {
     if (isDead(/^pkb(\d+)x/.exec(name)?.[1])) quietly(() => ip('link', 'del', name));
 }
 
+/** Other test files may have hosts at the same time. Each process starts its search elsewhere. */
+function freeSubnet(): string {
+  const taken = execFileSync('ip', ['-o', '-4', 'addr'], { encoding: 'utf8' });
+  const subnets = Array.from({ length: 250 }, (_, i) => `10.213.${(process.pid + made + i) % 250}`);
+  const free = subnets.find((subnet) => !taken.includes(` ${subnet}.`));
+  if (free === undefined) throw new Error('every subnet of 10.213.0.0/16 is in use');
+  return free;
+}
+
 export class Hosts {
   readonly #id = `${process.pid}x${made++}`;
-  readonly #subnet = `10.213.${(process.pid + made) % 250}`;
   readonly names: readonly string[];
+  #chosenSubnet: string | null = null;
   readonly #slow = new Map<string, SlowLink>();
 
   constructor(names: readonly string[]) {
@@ -116,6 +125,23 @@ export class Hosts {
   endCut(a: string, b: string): void {
     this.#in(a, 'neigh', 'del', this.#address(b), 'dev', 'eth0');
     this.#in(b, 'neigh', 'del', this.#address(a), 'dev', 'eth0');
+  }
+
+  /** Takes a host off the network, also for this process. Programs on the host still reach each other. */
+  unplug(name: string): void {
+    ip('link', 'set', this.#outside(name), 'down');
+  }
+
+  plug(name: string): void {
+    ip('link', 'set', this.#outside(name), 'up');
+  }
+
+  /**
+   * Makes an unplugged host forget its TCP connections, as a boot does, so that no peer learns of their end. A
+   * kernel without SOCK_DESTROY keeps them, and closes them when the host is plugged in.
+   */
+  forgetConnections(name: string): void {
+    quietly(() => ip('netns', 'exec', this.#namespace(name), 'ss', '--kill', '--tcp'));
   }
 
   /** Cuts a host off from all other hosts. This process can still reach it. */
@@ -186,6 +212,7 @@ export class Hosts {
       this.#straighten(name, link);
     });
     for (const from of this.names) {
+      this.plug(from);
       this.#firewall(from, `table ip ${table}; delete table ip ${table}`);
       for (const kind of ['unreachable', 'prohibit'])
         quietly(() => this.#in(from, 'route', 'flush', 'type', kind));
@@ -214,6 +241,11 @@ export class Hosts {
 
   #outside(name: string): string {
     return `pk${this.#id}${name}`.slice(0, 15);
+  }
+
+  get #subnet(): string {
+    this.#chosenSubnet ??= freeSubnet();
+    return this.#chosenSubnet;
   }
 
   get #bridge(): string {
