@@ -1,10 +1,11 @@
 /** Watches the local server's program and systemd unit, and shows what it finds to commands and metrics. */
-import { readlink } from 'node:fs/promises';
+import { readlinkSync } from 'node:fs';
 import type { Logger } from '../../logging.js';
 import { type HostCondition, hostConditions, hostNoticeOf } from '../../postgres/reports/host-notices.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { runningPostmaster } from '../../process/log-file.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';
+import { untilTickMs } from '../../process/tick.js';
 
 const everyMs = 2000;
 
@@ -23,13 +24,19 @@ export interface HostWatchOptions {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
+interface Postmaster {
+  readonly pid: string;
+  readonly folder: string;
+  readonly isOutside: boolean;
+}
+
 export class HostWatch {
   readonly #options: HostWatchOptions;
   readonly #sessions: ReadonlyMap<HostCondition, NoticeSessions>;
   #conditions: readonly HostCondition[] = [];
   #isStopping = false;
   /** A process never leaves its unit, so each postmaster is examined once. */
-  #examined = { postmaster: '', isOutside: false };
+  #examined: Postmaster | null = null;
   #timer: NodeJS.Timeout | undefined;
   #hasEnded = false;
 
@@ -55,7 +62,7 @@ export class HostWatch {
     const conditions = await this.#examine().catch(() => this.#conditions);
     if (this.#hasEnded) return;
     void this.#show(this.#isStopping ? [...conditions, 'stopping'] : conditions);
-    this.#timer = setTimeout(() => void this.start(), everyMs).unref();
+    this.#timer = setTimeout(() => void this.start(), untilTickMs(everyMs)).unref();
   }
 
   stop(): void {
@@ -77,14 +84,15 @@ export class HostWatch {
 
   async #examine(): Promise<readonly HostCondition[]> {
     const { dataDirectory, unit } = this.#options;
-    const running = await runningPostmaster(dataDirectory);
-    if (running === null) return (await unit.keptStopped()) === null ? [] : ['stopped'];
-    const postmaster = `${running.pid} ${running.startedAt}`;
-    if (this.#examined.postmaster !== postmaster) {
-      this.#examined = { postmaster, isOutside: unit.isOutside(running.pid) };
+    if (this.#examined === null || linkOf(this.#examined.pid, 'cwd') !== this.#examined.folder) {
+      this.#examined = null;
+      const running = await runningPostmaster(dataDirectory);
+      const folder = running === null ? null : linkOf(running.pid, 'cwd');
+      if (running === null || folder === null) return (await unit.keptStopped()) === null ? [] : ['stopped'];
+      this.#examined = { pid: running.pid, folder, isOutside: unit.isOutside(running.pid) };
       if (this.#examined.isOutside) unit.noteStartOutside();
     }
-    const program = await readlink(`/proc/${running.pid}/exe`).catch(() => '');
+    const program = linkOf(this.#examined.pid, 'exe') ?? '';
     return [
       ...(unit.stoppedByRoot() !== null && !this.#isStopping ? (['stopping'] as const) : []),
       ...(program.endsWith(' (deleted)') ? (['replaced'] as const) : []),
@@ -104,5 +112,14 @@ export class HostWatch {
         sessions.show(conditions.includes(one) ? hostNoticeOf(one, nodeName) : null),
       ),
     );
+  }
+}
+
+/** Null if the process has ended. The kernel answers from memory, so a hung disk does not block this. */
+function linkOf(pid: string, name: 'cwd' | 'exe'): string | null {
+  try {
+    return readlinkSync(`/proc/${pid}/${name}`);
+  } catch {
+    return null;
   }
 }

@@ -1,5 +1,6 @@
 /** Decides when the worker asks its server for requests of `pgkeeper restart`: seldom, unless one was seen. */
 import type pg from 'pg';
+import { untilTickMs } from '../../process/tick.js';
 
 const idleMs = 3000;
 /** The command probes every worker first. The interval is short for `busyForMs` after that. */
@@ -9,8 +10,8 @@ const busyForMs = 60_000;
 export interface RequestPollerOptions {
   /** False during an election, and while the server is down. */
   readonly mayRun: () => boolean;
-  /** Null if the session is busy. */
-  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void> | null;
+  /** Waits until the session is free. Never rejects. */
+  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void>;
   /** Resolves with true if there is a request. */
   readonly poll: (client: pg.Client) => Promise<boolean>;
 }
@@ -33,8 +34,8 @@ export class RequestPoller {
     this.#timer = null;
   }
 
-  #schedule(delayMs: number): void {
-    this.#timer = setTimeout(() => void this.#tick(), delayMs);
+  #schedule(everyMs: number): void {
+    this.#timer = setTimeout(() => void this.#tick(), untilTickMs(everyMs));
   }
 
   async #tick(): Promise<void> {

@@ -18,6 +18,7 @@ import {
 } from '../../postgres/registry/cluster-settings.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
+import { untilTickMs } from '../../process/tick.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { rowsForReplica, rowsWithoutSlotSync } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
@@ -51,8 +52,8 @@ export interface SettingsUpkeepOptions {
   /** False while an election is near. */
   readonly mayRun: () => boolean;
   readonly isReplica: () => boolean;
-  /** Null if the session is busy. */
-  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void> | null;
+  /** Waits until the session is free. Never rejects. */
+  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void>;
   readonly onReload: () => void;
 }
 
@@ -87,8 +88,8 @@ export class SettingsUpkeep {
     this.#timer = null;
   }
 
-  #schedule(delayMs: number): void {
-    this.#timer = setTimeout(() => void this.#tick(), delayMs);
+  #schedule(everyMs: number): void {
+    this.#timer = setTimeout(() => void this.#tick(), untilTickMs(everyMs));
   }
 
   async #tick(): Promise<void> {
@@ -100,11 +101,9 @@ export class SettingsUpkeep {
       });
       await this.#hba.run(client);
     };
-    const running = mayRun() && performance.now() >= this.#lookForTablesAt ? withSession(work) : undefined;
-    await running;
+    if (mayRun() && performance.now() >= this.#lookForTablesAt) await withSession(work);
     if (this.#timer === null) return;
-    // Try again soon if the session is busy. A job with the same period would have it every time.
-    this.#schedule(running === null || performance.now() < this.#busyUntil ? busyMs : idleMs);
+    this.#schedule(performance.now() < this.#busyUntil ? busyMs : idleMs);
   }
 
   async #run(client: pg.Client): Promise<void> {

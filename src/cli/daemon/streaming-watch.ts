@@ -7,6 +7,7 @@ import { withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { readReceiver, tryReceiver } from '../../postgres/client/receiver-trial.js';
 import { showStreamingError, streamingErrorSession } from '../../postgres/reports/streaming-error.js';
+import { untilTickMs } from '../../process/tick.js';
 import { oneLine } from '../../text/one-line.js';
 import { homeOfServer } from '../connection/streaming-error.js';
 
@@ -55,7 +56,7 @@ export interface StreamingWatchOptions {
 
 export class StreamingWatch {
   readonly #options: StreamingWatchOptions;
-  readonly #schedule = new TrialSchedule();
+  #schedule = new TrialSchedule();
   readonly #session = new KeptSession(streamingErrorSession);
   readonly #home: string | undefined;
   #timer: NodeJS.Timeout | null = null;
@@ -67,12 +68,15 @@ export class StreamingWatch {
     this.#home = homeOfServer(options.dataDirectory);
   }
 
+  /** Does nothing if the watch runs already. */
   start(): void {
-    this.#timer = setInterval(() => this.#tick(), tickMs);
+    this.#timer ??= setTimeout(() => this.#tick(), untilTickMs(tickMs));
   }
 
   stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
+    this.#schedule = new TrialSchedule();
     this.#withdraw();
   }
 
@@ -82,6 +86,8 @@ export class StreamingWatch {
   }
 
   #tick(): void {
+    this.#timer = null;
+    this.start();
     const action = this.#schedule.next(this.#options.view());
     if (action === 'withdraw') this.#withdraw();
     if (action !== 'try' || this.#trial !== null) return;

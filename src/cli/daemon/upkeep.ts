@@ -17,6 +17,7 @@ import { rehearseEpoch } from '../../postgres/voting/rehearsal.js';
 import { nameThatShows } from '../../postgres/voting/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
 import { SlotMemoryFile } from '../../process/slot-memory.js';
+import { untilTickMs } from '../../process/tick.js';
 import type { WorkerSources } from '../../settings/cluster/trial.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
@@ -70,17 +71,22 @@ export class WorkerUpkeep {
   /** It has its own timer, and borrows the session on the local server. */
   readonly #lagSampler: LagSampler;
   readonly #requests: RequestPoller;
-  #requestPoll: Promise<void> | null = null;
   readonly #clusterSettings: SettingsUpkeep;
   #archiverTimer: NodeJS.Timeout | null = null;
   /** A poll of the master's archiver, while it uses the session on the master. */
   #archiverPoll: Promise<void> | null = null;
   #learnsLogFile = false;
+  /** The value of #confLoadedAt for which the log file was noted. Every start of the server changes it. */
+  #logFileNotedFor: string | null = null;
+  readonly #programVersion = programVersion();
   #view: WorkerView = { state: '', nodes: 0, hasRole: false, masterLeaves: false };
   /** A worker that was started with a wrong database finds no nodes, and must not drop their slots. */
   #hadNodes = false;
   #timer: NodeJS.Timeout | null = null;
   #soon: NodeJS.Timeout | null = null;
+  /** Resolves when the last job that has asked for the local session is done. Null while it is free. */
+  #lastJob: Promise<void> | null = null;
+  /** An upkeep run is under way, or waits for the session. */
   #polling = false;
   #confLoadedAt: string | null = null;
   #schemaSaid = '';
@@ -94,22 +100,23 @@ export class WorkerUpkeep {
     this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
     const isReplica = () => this.#view.state.startsWith('replica:');
     this.#logical = new LogicalUpkeep({ ...options, isReplica, mayRun: () => isCalm(this.#view) });
+    const followsSettings = () => isCalm(this.#view) && this.#view.nodes > 0;
     this.#clusterSettings = new SettingsUpkeep({
       ...options,
       isReplica,
-      mayRun: () => isCalm(this.#view) && this.#view.nodes > 0,
-      withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
+      mayRun: followsSettings,
+      withSession: (work) => this.#run(work, followsSettings),
       onReload: () => options.onAnswer(true),
     });
     this.#requests = new RequestPoller({
       mayRun: () => takesRequests(this.#view),
-      withSession: (work) => (this.#polling ? null : this.#runBetweenPolls(work)),
+      withSession: (work) => this.#run(work, () => takesRequests(this.#view)),
       poll: async (client) => (await options.pollRequests(client)) === true,
     });
     this.#lagSampler = new LagSampler({
       ...options,
       mayWrite: () => isCalm(this.#view) && this.#view.state.startsWith('master:') && this.#view.nodes > 0,
-      withSession: (work) => (this.#polling ? null : this.#run(work)),
+      withSession: (work) => (this.#lastJob === null ? this.#run(work) : null),
     });
   }
 
@@ -119,15 +126,19 @@ export class WorkerUpkeep {
   }
 
   start(): void {
-    this.#timer = setInterval(() => this.#poll(), upkeepMs);
     this.#requests.start();
     this.#lagSampler.configure();
     this.#clusterSettings.start();
+    this.#tick();
+  }
+
+  #tick(): void {
+    this.#timer = setTimeout(() => this.#tick(), untilTickMs(upkeepMs));
     this.#poll();
   }
 
   stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
+    if (this.#timer !== null) clearTimeout(this.#timer);
     if (this.#soon !== null) clearTimeout(this.#soon);
     if (this.#archiverTimer !== null) clearInterval(this.#archiverTimer);
     this.#requests.stop();
@@ -174,7 +185,6 @@ export class WorkerUpkeep {
 
   #poll(): void {
     if (this.#timer === null) return;
-    if (this.#requestPoll !== null) return void this.#requestPoll.then(() => this.#poll());
     if (this.#polling) return this.soon();
     const work = async (client: pg.Client) => {
       const settings = this.#options.settings();
@@ -212,7 +222,10 @@ export class WorkerUpkeep {
       if (slots.usesLogical === true && this.#timer !== null) this.#logical.wake();
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
-    void this.#run(work);
+    this.#polling = true;
+    void this.#run(work).then(() => {
+      this.#polling = false;
+    });
   }
 
   /** A replica keeps no slots for others, so this drops those that it had as a node. */
@@ -230,31 +243,32 @@ export class WorkerUpkeep {
     this.#saySlots(await tend().catch(failed));
   }
 
-  /** An upkeep run that falls due meanwhile follows at once. */
-  #runBetweenPolls(work: (client: pg.Client) => Promise<void>): Promise<void> {
-    this.#requestPoll = this.#run(work).finally(() => {
-      this.#requestPoll = null;
+  /**
+   * Jobs use the local session in turn. Each waits for its run before it asks again, so the queue is short.
+   * `mayRun` is asked when the job's turn has come, because an election may have begun meanwhile.
+   */
+  #run(work: (client: pg.Client) => Promise<void>, mayRun: () => boolean = () => true): Promise<void> {
+    const job = Promise.resolve(this.#lastJob).then(async () => {
+      const { ownConninfo } = this.#options.settings();
+      if (this.#timer !== null && mayRun())
+        await this.#session.run(ownConninfo, deadlineMs, work).catch(() => undefined);
+      if (this.#lastJob === job) this.#lastJob = null;
+      // A session may have been opened after stop().
+      if (this.#timer === null) this.#endSessions();
     });
-    return this.#requestPoll;
-  }
-
-  #run(work: (client: pg.Client) => Promise<void>): Promise<void> {
-    this.#polling = true;
-    return this.#session
-      .run(this.#options.settings().ownConninfo, deadlineMs, work)
-      .catch(() => undefined)
-      .finally(() => {
-        this.#polling = false;
-        // A session may have been opened after stop().
-        if (this.#timer === null) this.#endSessions();
-      });
+    this.#lastJob = job;
+    return job;
   }
 
   /** Nothing waits for it, since the disk may hang. */
   #learnLogFile(dataDirectory: string | null): void {
-    if (dataDirectory === null || this.#learnsLogFile) return;
+    const loadedAt = this.#confLoadedAt;
+    if (dataDirectory === null || this.#learnsLogFile || loadedAt === this.#logFileNotedFor) return;
     this.#learnsLogFile = true;
     learnLogFile(dataDirectory)
+      .then(() => {
+        this.#logFileNotedFor = loadedAt;
+      })
       .catch((error: unknown) =>
         this.#options.logger.debug(`could not note the log file: ${messageOf(error)}`),
       )
@@ -276,8 +290,7 @@ export class WorkerUpkeep {
   }
 
   #pollArchiver(): void {
-    const isBusy = this.#polling && this.#requestPoll === null;
-    if (isBusy || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
+    if (this.#polling || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
     this.#archiverPoll = this.#archive.pollMaster().finally(() => {
       this.#archiverPoll = null;
       if (this.#timer === null || this.#view.masterLeaves) this.#sessionOnMaster.end();
@@ -300,7 +313,7 @@ export class WorkerUpkeep {
   #saySchema(schema: InstalledSchema | null): void {
     if (schema === null || schema.kind === 'missing') return;
     const { logger } = this.#options;
-    const verdict = judgeSchema(schema, programVersion());
+    const verdict = judgeSchema(schema, this.#programVersion);
     const text = verdict.kind === 'usable' ? '' : `${verdict.reason}; ${verdict.mend}`;
     if (text === this.#schemaSaid) return;
     this.#schemaSaid = text;

@@ -403,7 +403,6 @@ class Daemon {
       this.#worker.start();
       this.#upkeep.start();
       this.#durabilityNotice.start();
-      this.#streamingWatch.start();
       this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
       void this.#hostWatch.start();
@@ -436,6 +435,8 @@ class Daemon {
   #show(view: WorkerView): void {
     const { state, nodes, hasRole } = view;
     this.#upkeep.show(view);
+    if (state.startsWith('master:')) this.#streamingWatch.stop();
+    else if (!this.#stopping) this.#streamingWatch.start();
     if (view.masterLeaves || state === 'standby:electing') this.#streamingWatch.interrupt();
     this.#shownState = hasRole ? state : '';
     const wasServing = this.#isServing;
@@ -517,6 +518,7 @@ class Daemon {
     this.#worker.changeSettings(this.#core);
     this.#fitWatchdog();
     this.#upkeep.soon();
+    if (!this.#stopping) this.#durabilityNotice.start();
   }
 }
 

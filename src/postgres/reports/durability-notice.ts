@@ -3,6 +3,7 @@
  * server cannot show a worker's flags, and without a master nothing can be written. So while either setting
  * is in use, the worker keeps a session on the local server and puts these facts into its application_name.
  */
+import type pg from 'pg';
 import { queryWithDeadline } from '../client/connect.js';
 import { KeptSession } from '../client/kept-session.js';
 import { isWorkerSql } from '../client/worker-role.js';
@@ -42,13 +43,15 @@ export class DurabilityNotice {
   readonly #read: () => Durability & { readonly ownConninfo: string };
   readonly #session = new KeptSession('pgkeeper');
   #timer: NodeJS.Timeout | null = null;
+  #shown: { readonly client: pg.Client; readonly notice: string } | null = null;
 
   constructor(read: () => Durability & { readonly ownConninfo: string }) {
     this.#read = read;
   }
 
+  /** Call it again after a change of the settings, because no timer runs with the defaults. */
   start(): void {
-    this.#timer = setTimeout(() => void this.#show(), everyMs);
+    this.#timer ??= setTimeout(() => void this.#show(), everyMs);
   }
 
   stop(): void {
@@ -60,12 +63,19 @@ export class DurabilityNotice {
   async #show(): Promise<void> {
     const now = this.#read();
     const notice = noticeOf(now);
-    const sql = "select set_config('application_name', $1, false)";
     if (notice !== null)
       await this.#session
-        .run(now.ownConninfo, deadlineMs, (client) => queryWithDeadline(client, sql, [notice], deadlineMs))
+        .run(now.ownConninfo, deadlineMs, (client) => this.#rename(client, notice))
         .catch(() => undefined);
-    if (notice === null || this.#timer === null) this.#session.end();
-    if (this.#timer !== null) this.start();
+    const goesOn = notice !== null && this.#timer !== null;
+    this.#timer = null;
+    if (goesOn) this.start();
+    else this.#session.end();
+  }
+
+  async #rename(client: pg.Client, notice: string): Promise<void> {
+    if (this.#shown?.client === client && this.#shown.notice === notice) return;
+    await queryWithDeadline(client, "select set_config('application_name', $1, false)", [notice], deadlineMs);
+    this.#shown = { client, notice };
   }
 }

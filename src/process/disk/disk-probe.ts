@@ -6,6 +6,7 @@ import { stat } from 'node:fs/promises';
 import type { Emit } from '../../ports.js';
 import type { DiskTrouble } from '../../postgres/reports/disk-notices.js';
 import { formatBytes } from '../../text/bytes.js';
+import { untilTickMs } from '../tick.js';
 import { completedWrites } from './device-counters.js';
 import type { Disk, DiskPlace } from './disk.js';
 import { defaultSegmentBytes, freeBytes, segmentBytes } from './free-space.js';
@@ -60,7 +61,7 @@ export class DiskProbe {
   check(): void {
     if (this.#stopped) return;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.check(), this.#options.failoverMs() / roundsInT).unref();
+    this.#timer = setTimeout(() => this.check(), untilTickMs(this.#options.failoverMs() / roundsInT)).unref();
     // One round at a time, so a mount that does not answer occupies one thread of libuv's pool at most.
     if (this.#isChecking) return;
     this.#isChecking = true;
