@@ -9,7 +9,7 @@
  * S5: Histories never merge.
  * S6: In strict mode, no commit is acknowledged without a standby.
  *
- * runs/run.ts checks L1, and L2 at the end of a run.
+ * runs/run.ts checks L1, and L2 at the end of a run. outages.ts checks L4.
  */
 
 import { isSameName } from '../../../src/core/formats/standby-names.js';

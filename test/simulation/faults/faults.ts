@@ -58,12 +58,14 @@ function begin(cluster: Cluster, fault: Fault, actor: Host | null): void {
   const { world } = cluster;
   if (host.paused || cluster.healed) return;
   world.say('fault', `${describeFault(fault)} -> ${host.name}`);
+  cluster.outages.disturbed();
   cluster.hurry(fault.forMs + 20_000);
   cluster.watchClosely(5000);
   const end = effects[fault.kind](cluster, host, fault);
   if (end !== null) {
     world.after(fault.forMs, () => {
       world.say('fault', `end of ${fault.kind} ${host.name}`);
+      cluster.outages.disturbed();
       cluster.hurry(20_000);
       cluster.watchClosely(5000);
       if (fault.kind === 'pause-machine') end();
@@ -80,6 +82,7 @@ export function healAll(cluster: Cluster): void {
   const { network, world } = cluster;
   world.say('fault', 'all faults are healed');
   cluster.healed = true;
+  cluster.outages.disturbed();
   for (const a of machines(cluster)) {
     for (const b of machines(cluster)) {
       if (a === b) continue;

@@ -126,6 +126,7 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   if (host === undefined) return;
   // Start no planned work after the faults are healed, so that the cluster can settle.
   if (cluster.healed && plannedWork.has(plan.kind)) return;
+  cluster.outages.disturbed();
   if (plan.kind === 'resume') return resume(cluster);
   if (plan.kind === 'failover') return requestFailover(cluster, host);
   if (master === undefined) return;

@@ -4,6 +4,7 @@ import type { CoreSettings, Registry, Voter } from '../../../src/core/model/type
 import { Checkers, type Violation } from '../checks/checkers.js';
 import { ClosedGates, localCommitProblem } from '../checks/gate.js';
 import { twoPrimaries } from '../checks/one-primary.js';
+import { Outages } from '../checks/outages.js';
 import { checkReplicaDecision } from '../checks/replicas.js';
 import { Writer } from './clients.js';
 import { type Configuration, canonical } from './configuration.js';
@@ -47,6 +48,8 @@ export class Cluster implements Surroundings {
   readonly addresses = new Map<string, string>();
   readonly witnesses: Server[] = [];
   readonly watcher: Checkers;
+  /** Random runs start this measurement. Scenarios stop their clients, so they cannot use it. */
+  readonly outages: Outages = new Outages(this);
   readonly flags = new Map<Branch, string>();
   readonly pool: Pool = { paused: false };
   /** How many times a witness has been registered anew. */
@@ -100,6 +103,7 @@ export class Cluster implements Surroundings {
       decided: (host: Host, record: ReasonRecord) => {
         this.decisions.set(record.code, (this.decisions.get(record.code) ?? 0) + 1);
         this.watchClosely(3000);
+        this.outages.decided(host, record.code);
         if (record.code === 'handed-over')
           this.watcher.handedOver(host.server, this.#servers.get(String(record.details['target'])));
         checkReplicaDecision(this, host, record.code);

@@ -71,6 +71,11 @@ export class Network {
     return a.powered && b.powered && this.path(a, b) === 'up' && this.path(b, a) === 'up';
   }
 
+  /** Whether the machines are connected, and no fault slows the path from `a` to `b`. */
+  isClear(a: Machine, b: Machine): boolean {
+    return a === b || (this.connected(a, b) && (this.#slow[a.index]?.[b.index] ?? 0) === 0);
+  }
+
   wait(connection: Connection): void {
     this.#waiting.add(connection);
   }

@@ -143,6 +143,7 @@ export function run(options: RunOptions): RunResult {
         ];
   const onlyOperations = options.onlyOperations === undefined ? null : new Set(options.onlyOperations);
   cluster.start();
+  cluster.outages.start();
   schedule(cluster, faults);
   const chosen = operations.filter((_, i) => onlyOperations === null || onlyOperations.has(i));
   scheduleOperators(cluster, chosen);
@@ -155,6 +156,7 @@ export function run(options: RunOptions): RunResult {
     // A busy loop or an error in the model fails this seed like any other violation.
     cluster.watcher.violate('X1', error instanceof Error ? error.message : String(error));
   }
+  cluster.outages.close();
   // This comes last, because two leases are also the first sign of most graver violations.
   if (cluster.twoPrimaries !== null) cluster.watcher.violations.push(cluster.twoPrimaries);
   return {

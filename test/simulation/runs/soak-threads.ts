@@ -6,6 +6,7 @@ import { randomInt } from 'node:crypto';
 import { type MessagePort, Worker as Thread } from 'node:worker_threads';
 import { prepare, replayLine, type Variant } from '../mutations/variant.js';
 import { run } from './run.js';
+import { addTally, addWaits, largestWaits, type WaitTally } from './wait-tally.js';
 
 export interface SoakOptions {
   readonly script: URL;
@@ -31,6 +32,7 @@ interface Progress {
   readonly simulatedMs: number;
   readonly faults: number;
   readonly failures: readonly string[];
+  readonly waits: WaitTally;
 }
 
 /** The minimum interval between the reports of a thread. */
@@ -45,6 +47,7 @@ export async function soak(options: SoakOptions): Promise<number> {
   console.log(`starting at seed ${from}`);
   const began = performance.now();
   const total = { runs: 0, simulatedMs: 0, faults: 0, failures: 0 };
+  const waits: WaitTally = new Map();
   const report = () => console.log(totals(total, performance.now() - began));
   const timer = setInterval(report, totalsEveryMs);
   const threads = Array.from({ length: options.jobs }, (_, i) => {
@@ -64,6 +67,7 @@ export async function soak(options: SoakOptions): Promise<number> {
       total.simulatedMs += progress.simulatedMs;
       total.faults += progress.faults;
       total.failures += progress.failures.length;
+      addTally(waits, progress.waits);
       for (const line of progress.failures) console.log(line);
     });
     return new Promise<void>((resolve, reject) => {
@@ -76,6 +80,7 @@ export async function soak(options: SoakOptions): Promise<number> {
   } finally {
     clearInterval(timer);
   }
+  console.log(largestWaits(waits));
   report();
   return total.failures;
 }
@@ -95,18 +100,29 @@ function totals(
 /** The body of a thread. */
 export async function soakThread(port: MessagePort | null, task: ThreadTask): Promise<void> {
   const prepared = await prepare(task.variant);
-  let since = { runs: 0, simulatedMs: 0, faults: 0, failures: [] as string[] };
+  const nothing = () => ({
+    runs: 0,
+    simulatedMs: 0,
+    faults: 0,
+    failures: [] as string[],
+    waits: new Map() as WaitTally,
+  });
+  let since = nothing();
   let reportedAt = performance.now();
   const report = () => {
     port?.postMessage(since satisfies Progress);
-    since = { runs: 0, simulatedMs: 0, faults: 0, failures: [] };
+    since = nothing();
     reportedAt = performance.now();
   };
   for (let seed = task.first; seed <= task.last && Date.now() < task.untilMs; seed += task.step) {
-    const { simulatedMs, faults, violations } = run({ ...prepared.optionsOf(seed), stopAtFirst: true });
+    const { simulatedMs, faults, violations, cluster } = run({
+      ...prepared.optionsOf(seed),
+      stopAtFirst: true,
+    });
     since.runs += 1;
     since.simulatedMs += simulatedMs;
     since.faults += faults.length;
+    addWaits(since.waits, seed, cluster.outages.waits);
     const [first] = violations;
     if (first !== undefined)
       since.failures.push(
