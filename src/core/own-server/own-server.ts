@@ -123,23 +123,24 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
       if (whyNotStarted(k) !== null) return leaveAlone(k, turn, role);
       // The standbys still point at a restored master, and would stream its WAL as soon as it runs.
       if (role.diverged === true && livingMaster(k) === undefined) return;
-      if (due(k, turn, role.retryAt)) {
-        // Only another rejoin repairs an unfinished one. Intact data are never replaced because the server
-        // does not start: a port in use or a wrong setting would stop a fresh copy too.
-        const master = role.unfinished === true ? livingMaster(k) : undefined;
-        if (master !== undefined)
-          return enterRejoin(
-            k,
-            turn,
-            master,
-            'rewind-or-copy',
-            'the last rewind or copy was interrupted, and the server does not start',
-          );
-        role.server = 'starting';
-        turn.effects.push({ kind: 'start-server', as: 'standby' });
-      }
-      return;
+      return startOrRejoin(k, turn, role);
   }
+}
+
+/**
+ * Only another rejoin repairs an unfinished one, so it does not wait for the delay between starts. Intact data
+ * are never replaced because the server does not start: a port in use or a wrong setting would stop a fresh
+ * copy too.
+ */
+function startOrRejoin(k: Keeper, turn: Turn, role: Down): void {
+  const master = role.unfinished === true ? livingMaster(k) : undefined;
+  if (master !== undefined) {
+    const why = 'the last rewind or copy was interrupted, and the server does not start';
+    return enterRejoin(k, turn, master, 'rewind-or-copy', why);
+  }
+  if (!due(k, turn, role.retryAt)) return;
+  role.server = 'starting';
+  turn.effects.push({ kind: 'start-server', as: 'standby' });
 }
 
 function afterHandover(k: Keeper, turn: Turn, next: HandoverStep): void {

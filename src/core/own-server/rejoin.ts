@@ -4,7 +4,7 @@ import { followConninfo } from '../detection/following.js';
 import { watchWithoutServer } from '../detection/polling.js';
 import { replicationConninfo } from '../detection/replication-host.js';
 import { ballotText } from '../history/ballot.js';
-import { linkOf, ownLink, serverNamed, voterNamed } from '../links/links.js';
+import { linkOf, livingMaster, ownLink, serverNamed, voterNamed } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { RejoinMode } from '../model/effects.js';
 import type { KeeperEvent, LostWal } from '../model/events.js';
@@ -102,10 +102,18 @@ export function tellingOf({
     : { code: 'wal-set-aside', details: { ...part, folder } };
 }
 
+/** True if another master has appeared or the source has come back, so that the next try may well succeed. */
+function hasNewSource(k: Keeper, role: Rejoining): boolean {
+  const master = livingMaster(k);
+  const failedAt = role.pausedUntil - growingPauseMs(k.rejoinTries);
+  return master !== undefined && (master.voter !== role.source || master.openedAt > failedAt);
+}
+
 /** After a failed rejoin and its pause, starts over from the present state of the server. */
 export function decideRejoin(k: Keeper, turn: Turn, role: Rejoining): void {
   watchWithoutServer(k, turn);
-  if (!Number.isFinite(role.pausedUntil) || !due(k, turn, role.pausedUntil)) return;
+  if (!Number.isFinite(role.pausedUntil)) return;
+  if (!hasNewSource(k, role) && !due(k, turn, role.pausedUntil)) return;
   if (linkOf(k, k.settings.name)?.session === 'open') k.role = { kind: 'starting' };
   else k.role = { kind: 'down', wasMaster: false, since: k.now, server: 'crashed', retryAt: k.now, tries: 0 };
 }

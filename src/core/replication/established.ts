@@ -3,11 +3,13 @@
  * pg_stat_replication shows it flushed, and a witness when it has stored it.
  */
 
+import { streamsFrom } from '../detection/suspicion.js';
 import type { Lsn } from '../formats/lsn.js';
+import { mayBeOf } from '../formats/worker-names.js';
 import { mustBeRemade } from '../history/ranking.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
 import { keepersOf } from '../lease/witness.js';
-import { linkOf, observe, ownLink, votersOf } from '../links/links.js';
+import { linkOf, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
 import type { Turn } from '../links/turn.js';
 import type { Awaited, SyncRow } from '../model/effects.js';
 import type { Master } from '../model/master-state.js';
@@ -23,8 +25,14 @@ import {
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isConfirmed } from './confirmation.js';
 
-/** After this long with too few streaming nodes, the master frees the nodes that need a fresh copy first. */
-export const unableBoundMs = 10_000;
+/**
+ * After this long with too few streaming nodes, the master frees the votes for a rejoin, and then re-points the
+ * nodes. A standby that can follow reconnects within PostgreSQL's default wal_retrieve_retry_interval.
+ * With sync off, a master that is cut off should rather lose its lease and be fenced, so it waits longer.
+ */
+export function unableBoundMs({ registry }: Keeper): number {
+  return (registry?.syncWished ?? 0) > 0 ? 5000 : 10_000;
+}
 
 /** Names of the nodes that have flushed `lsn`, this master included. */
 export function flushedBy(k: Keeper, lsn: Lsn): ReadonlySet<string> {
@@ -84,6 +92,20 @@ export function canEstablish(k: Keeper): boolean {
 }
 
 /**
+ * True if too few nodes stream from here, and one of them believes that it does. After a power loss of this
+ * host, a standby keeps its connection until TCP or wal_receiver_timeout ends it.
+ */
+export function waitsOnDeadStreams(k: Keeper): boolean {
+  const self = voterNamed(k, k.settings.name);
+  const local = ownLink(k).obs;
+  if (self === undefined || local === null || canEstablish(k)) return false;
+  return heldVoters(k).some(({ name }) => {
+    const obs = linkOf(k, name)?.obs;
+    return !!obs && streamsFrom(obs, self) && !local.replication.some((sender) => sender.name === name);
+  });
+}
+
+/**
  * True if no majority can follow before one of the held nodes is rewound or copied. That node needs its own
  * vote for the rejoin, so waiting with the votes gains nothing. `following`: the nodes that were seen to stream.
  */
@@ -95,7 +117,9 @@ export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boo
   };
   const answering = votersOf(k).filter(({ name }) => linkOf(k, name)?.session === 'open');
   const able = answering.filter((voter) => !needsRejoin(voter));
-  return able.length < neededVotes(k) && heldVoters(k).some(needsRejoin);
+  const hasWorker = ({ name }: Voter): boolean =>
+    (linkOf(k, name)?.obs?.workers ?? []).some((worker) => mayBeOf(worker.name, name));
+  return able.length < neededVotes(k) && heldVoters(k).filter(needsRejoin).some(hasWorker);
 }
 
 /**

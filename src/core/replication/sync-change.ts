@@ -130,7 +130,7 @@ export function isStuck(k: Keeper, turn: Turn, { change, pending }: Master): boo
   )
     return false;
   const since = change?.since ?? pending?.since ?? k.now;
-  return !canEstablish(k) && due(k, turn, since + unableBoundMs);
+  return !canEstablish(k) && due(k, turn, since + unableBoundMs(k));
 }
 
 /** Do as many members of R stream as a commit waits for? */

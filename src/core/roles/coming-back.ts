@@ -135,6 +135,11 @@ function returnToMaster(k: Keeper, turn: Turn, standby: Returning): boolean {
     return false;
   }
   role.detachedSince ??= k.now;
+  // The source may be copied from the master within the wait below, so the standby leaves it first.
+  if (otherHistory && followsDeadEnd(k, turn, role, ours)) {
+    leaveDeadEnd(k, turn, role, ours);
+    return true;
+  }
   if (!due(k, turn, role.detachedSince + (otherHistory ? otherHistoryMs : detachedBoundMs(k)))) return false;
   // Replaying one large WAL record can take the whole wait.
   if (!isSettled(ours) && !ours.waitsForWal) return false;

@@ -80,11 +80,11 @@ function answers(k: Keeper, link: Link): boolean {
 
 /**
  * Whether that node is being rewound or copied, or will be before this one. Of the nodes that need a rejoin,
- * the lowest seqno leaves first. A node without a worker never leaves.
+ * the lowest seqno leaves first. A node without a worker never leaves, and the sessions of a lost host linger.
  */
 function rejoinsFirst(k: Keeper, link: Link, source: Voter, theirs: Observation): boolean {
-  const sessions = [...theirs.workers, ...(ownLink(k).obs?.workers ?? [])].filter(({ name }) =>
-    mayBeOf(name, link.voter),
+  const sessions = [...theirs.workers, ...(ownLink(k).obs?.workers ?? [])].filter(
+    ({ name, silentMs }) => mayBeOf(name, link.voter) && silentMs < failoverTimeMs(k.settings),
   );
   if (link.voter === source.name || sessions.length === 0) return false;
   if (sessions.some(({ rejoining }) => rejoining)) return true;
