@@ -79,16 +79,22 @@ function isMasterNoMore(k: Keeper, link: Link): boolean {
 }
 
 /**
- * Time of the last sign of life from the master; before the first one the startup grace counts from our
- * start.
+ * When startup_grace ends. It gives the master time to boot after the whole cluster was down, so it counts
+ * from the start of the node that has been up longest, if that was before this worker's start.
  */
+function graceEnd(k: Keeper): number {
+  let bootedAt = k.startedAt;
+  for (const { witness, obs, obsDoneAt } of k.links.values())
+    if (witness === null && obs !== null) bootedAt = Math.min(bootedAt, obsDoneAt - obs.birthAgeMs);
+  return Math.max(k.startedAt, bootedAt + k.settings.startupGraceMs);
+}
+
+/** Time of the last sign of life from the master. Before the first one, the end of the startup grace. */
 function lastMasterLife(k: Keeper, link: Link): number {
-  const { startupGraceMs } = k.settings;
   // A former master that is now a standby goes first. Other nodes stand only after it has had T to do so.
-  if (isStandbyNow(link))
-    return Math.max(k.seenMasterAt, k.startedAt + startupGraceMs) + failoverTimeMs(k.settings);
+  if (isStandbyNow(link)) return Math.max(k.seenMasterAt, graceEnd(k)) + failoverTimeMs(k.settings);
   const seen = k.registry !== null && k.seenMasterEpoch === k.registry.epoch;
-  const masterAt = seen ? k.seenMasterAt : k.startedAt + startupGraceMs;
+  const masterAt = seen ? k.seenMasterAt : graceEnd(k);
   return isSaidToBeFenced(k, link) ? masterAt : Math.max(link.lastAlive, masterAt);
 }
 

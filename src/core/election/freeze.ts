@@ -28,7 +28,7 @@ import type { Arrived, Keeper, Link } from '../model/state.js';
 import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../model/types.js';
 import { mayHaveMissedBranch } from '../replication/archive-readers.js';
 import { isKnownToFollow, isOnEarlierTimeline } from '../replication/earlier-timeline.js';
-import { isServed } from '../replication/established.js';
+import { isServed, waitsOnDeadStreams } from '../replication/established.js';
 import { standsAside } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {
@@ -82,8 +82,21 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   const ahead = nodeAhead(k, e);
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
   const missing = others.filter((voter) => !e.frozen.has(voter.name));
-  if (missing.length > 0 && !due(k, turn, e.phaseAt + freezeBoundMs)) return;
+  const boundMs = missing.every((voter) => mayNeedRewind(k, e, voter)) ? freezeBoundMs / 3 : freezeBoundMs;
+  if (missing.length > 0 && !due(k, turn, e.phaseAt + boundMs)) return;
   settle(k, turn, e, others.length - missing.length);
+}
+
+/**
+ * True for a fenced node that has the ballot, missed a promotion, and is not needed to prove that no commit is
+ * missing. It usually has WAL beyond the fork, and follows only after a rewind.
+ */
+function mayNeedRewind(k: Keeper, e: Election, { name }: Voter): boolean {
+  const obs = linkOf(k, name)?.obs;
+  const local = ownLink(k).obs;
+  if (e.cause === 'claim' || !e.balloted.has(name) || !obs?.fenced || !local?.registry) return false;
+  const isNeeded = local.registry.master === name || local.registry.syncMembers.includes(name);
+  return !isNeeded && isSettled(obs) && obs.registry?.promotionId !== local.registry.promotionId;
 }
 
 /**
@@ -300,6 +313,8 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     held.length === votersOf(k).length &&
     held.every((voter) => tellsOfEpochs(k, voter)) &&
     isPromiseSeen(k) &&
+    // Only a new epoch re-points the standbys, which ends their dead connections.
+    !waitsOnDeadStreams(k) &&
     !registry.syncMembers.some((name) => mayHaveMissedBranch(k, name)) &&
     // With sync off, only the `names` phase lifts a commit hold, and a claim that keeps its epoch skips it.
     ((registry?.syncWished ?? 0) > 0 || ours.names !== holdNames);

@@ -244,15 +244,24 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     return walkNames(k, turn, e);
   }
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
-  if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableBoundMs))) {
+  if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableBoundMs(k)))) {
     if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }
   if (!isKept && leaveOutUnproven(k, turn, e, e.sync, e.writtenLsn)) return;
-  const late = !isKept && due(k, turn, e.phaseAt + patienceMs(k, e));
+  const late = !isKept && due(k, turn, membersAwaitedUntil(k, e, e.sync, e.writtenLsn));
   if (late && degrade(k, turn, e, e.sync)) return;
   // This comes last, because a poll that waits for the flush keeps the session busy.
   observe(k, turn, ownLink(k), isFlushed ? 100 : 3, awaitFlush(k, e.writtenLsn, e.sync));
+}
+
+/** The time for which a missing member was silent before this phase counts towards the wait for it. */
+function membersAwaitedUntil(k: Keeper, e: Election, { members }: SyncRow, lsn: Lsn): number {
+  const flushed = flushedBy(k, lsn);
+  const missing = members.filter((name) => !flushed.has(name));
+  const lastAlive = missing.map((name) => linkOf(k, name)?.lastAlive ?? k.now);
+  const since = missing.length === 0 ? e.phaseAt : Math.min(e.phaseAt, Math.max(k.startedAt, ...lastAlive));
+  return Math.max(since + patienceMs(k, e), e.phaseAt + Math.min(newSetBoundMs, patienceMs(k, e)));
 }
 
 /** True if k members have flushed `lsn`, and every member's confirmations can be trusted. */
