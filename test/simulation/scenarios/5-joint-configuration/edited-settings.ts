@@ -38,6 +38,12 @@ function setConninfo(stage: Stage, name: string, primaryConninfo: string): void 
   stage.resetStream(name);
 }
 
+/** A claim in a new epoch would re-point the standbys too, but commits wait until then. */
+function expectSyncWithoutClaim(stage: Stage): void {
+  const hasClaimed = stage.decisions('votes-held', 'n1').length > 0;
+  stage.expect('sync is on without a claim', stage.row('n1').syncNeeded === 1 && !hasClaimed);
+}
+
 const byAnyName = one('core/roles/reconcile-standbys.js', 'told === link.voter', 'true');
 
 export const editedSettings: readonly Scenario[] = [
@@ -50,7 +56,7 @@ export const editedSettings: readonly Scenario[] = [
       for (const name of ['n2', 'n3']) setConninfo(stage, name, 'host=n1 port=5432 user=repl password=new');
       stage.run(60_000);
       stage.writeThrough('n1');
-      stage.expect('sync is on', stage.row('n1').syncNeeded === 1);
+      expectSyncWithoutClaim(stage);
     },
     without: {
       rule: 'a standby that streams under another name is re-pointed',
@@ -66,7 +72,7 @@ export const editedSettings: readonly Scenario[] = [
       stage.run(5000);
       for (const name of ['n2', 'n3']) setConninfo(stage, name, streamConninfo(name.toUpperCase(), 'n1'));
       stage.run(60_000);
-      stage.expect('sync is on', stage.row('n1').syncNeeded === 1);
+      expectSyncWithoutClaim(stage);
       stage.powerOff('n1');
       mustServe(stage, 60_000);
     },

@@ -24,6 +24,8 @@ export const misleadingWalsenders: readonly Scenario[] = [
       stage.run(5000);
       stage.powerOff('n1', 'n3');
       stage.run(10_000);
+      // Its worker would rewind n5.
+      stage.host('n5').killWorker();
       stage.heal('n5', ['n2', 'n4']);
       // n2 and n4 are no majority, so n2 must not go on without its standbys.
       for (let i = 0; i < 30; i++) {
@@ -31,6 +33,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
         stage.write('n2');
       }
       stage.powerOff('n2', 'n4');
+      stage.host('n5').startWorker();
       stage.heal('n1', ['n3', 'n5']);
       stage.heal('n5', ['n3']);
       stage.boot('n1', 'n3');

@@ -7,6 +7,11 @@ import { killWorkerAndGuard } from '../steps/guards.js';
 
 const five = { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] };
 const leftPointed = one('core/election/new-epoch.js', 'stopLostBranches(k, turn, e);', '');
+const leavesLate = one(
+  'core/roles/coming-back.js',
+  'otherHistory && followsDeadEnd(',
+  'false && followsDeadEnd(',
+);
 
 function promotedIsCopiedFirst(stage: Stage, backAfterMs: number): void {
   stallsAsPromoted(stage);
@@ -125,7 +130,22 @@ export const bypassedPromotions: readonly Scenario[] = [
           'its turn comes.\n        if (false && ',
         ),
         ...leftPointed,
+        ...leavesLate,
       ],
+      shows: /^S5: /,
+    },
+  },
+  {
+    name: 'I17 a node follows a lost promotion, and the promoted server is copied within two seconds',
+    why: "the new master has freed its votes for the copies, so only the node's own worker can end that stream",
+    setting: five,
+    script(stage) {
+      stage.host('n2').copyMs = 300;
+      promotedIsCopiedFirst(stage, 300);
+    },
+    without: {
+      rule: 'a standby of another history leaves its source before it waits for the rejoin',
+      replacements: leavesLate,
       shows: /^S5: /,
     },
   },
@@ -133,7 +153,14 @@ export const bypassedPromotions: readonly Scenario[] = [
     name: 'I17 a node that waits for its copy follows a lost promotion, and the new master holds its vote while it waits for a majority',
     why: "without that vote, the node's own worker cannot re-point it",
     setting: five,
-    script: (stage) => promotedIsCopiedFirst(stage, 1800),
+    script(stage) {
+      // The new master would free its votes at once if the workers of these nodes could start their copies.
+      stage.at('n1', 'votes-held', () => {
+        for (const name of ['n3', 'n4']) stage.host(name).killWorker();
+      });
+      stage.host('n2').copyMs = 300;
+      promotedIsCopiedFirst(stage, 300);
+    },
     without: {
       rule: "a worker that holds the vote of a node on a lost timeline ends that node's stream",
       replacements: leftPointed,

@@ -55,7 +55,7 @@ export const fenceReports: readonly Scenario[] = [
       stage.run(20_000);
       stage.forgetDecisions();
       stage.host('n1').killWorker();
-      stage.run(2000);
+      stage.neverMaster(['n3'], 4000);
       stage.host('n1').startWorker();
       stage.neverMaster(['n3'], 20_000);
       stage.expectNotDecided('election-started', 'n3');

@@ -1,4 +1,4 @@
-/** The only standby of a new master needs a rewind or a copy, and the third node is gone (L1, I17). */
+/** A second fault strikes before the cluster has recovered, and writes must still resume soon (L1, L4, I17). */
 import { failoverTimeMs } from '../../../../src/core/model/types.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Setting } from '../setting.js';
@@ -21,7 +21,7 @@ function losesPowerWithWal(stage: Stage): void {
 
 /** Expects a write within T + the rejoin of `name` + lease_ttl + 2 s from now. */
 function expectWritesAfterRejoin(stage: Stage, name: string): void {
-  const settings = { ...stage.host(name).settings, name, seed: 0 };
+  const { settings } = stage.host(name);
   const since = stage.now;
   stage.forgetDecisions();
   stage.run(100);
@@ -99,6 +99,68 @@ export const secondFaults: readonly Scenario[] = [
       mustServe(stage, 60_000);
       stage.until('n1 is whole', () => !stage.server('n1').broken, 180_000);
       stage.expectOn(commit, ['n1', 'n2', 'n3']);
+    },
+  },
+  {
+    name: 'L4 the source of a rewind loses power, and a master appears much later',
+    why: 'the delay between failed starts has grown to a minute by then',
+    setting,
+    script(stage) {
+      losesPowerWithWal(stage);
+      stage.boot('n1');
+      stage.powerOff('n2');
+      stage.until('n1 is half rewound', () => stage.server('n1').broken);
+      stage.powerOff('n3');
+      stage.run(150_000);
+      stage.untilDecision('n1', 'server-start-failed');
+      stage.forgetDecisions();
+      stage.boot('n2', 'n3');
+      stage.untilAnyMaster(['n2', 'n3']);
+      stage.run(5000);
+      stage.expectDecided('rejoin-started', 'n1');
+    },
+    without: {
+      rule: 'an unfinished rejoin is repeated as soon as there is a master',
+      replacements: one(
+        'core/own-server/own-server.js',
+        'role.unfinished === true ?',
+        'role.unfinished === true && k.now >= role.retryAt ?',
+      ),
+      shows: /n1 decided rejoin-started/,
+    },
+  },
+  {
+    name: 'L4 the master loses power for a moment, and its standbys keep their dead connections',
+    why: 'a claim that keeps its epoch re-points nobody, so commits would wait until those connections time out',
+    setting: { ...setting, settings: { leaseTtlMs: 4000 } },
+    script(stage) {
+      stage.writeThrough('n1');
+      stage.powerOff('n1');
+      stage.run(1000);
+      stage.bootServerFirst('n1');
+      mustServe(stage, 6000);
+    },
+    without: {
+      rule: 'a claim takes a new epoch if its standbys wait on dead connections',
+      replacements: one('core/election/freeze.js', '!waitsOnDeadStreams(k)', 'true'),
+      shows: /^L1: /,
+    },
+  },
+  {
+    name: "L4 the master is lost while the standbys' workers restart",
+    why: 'they have never seen that master, but their servers show that the cluster is not booting',
+    setting,
+    script(stage) {
+      stage.run(30_000);
+      for (const name of ['n2', 'n3']) stage.host(name).killWorker();
+      stage.powerOff('n1');
+      for (const name of ['n2', 'n3']) stage.host(name).startWorker();
+      mustServe(stage, failoverTimeMs(stage.host('n2').settings) + 2000);
+    },
+    without: {
+      rule: 'startup_grace counts from the start of the node that has been up longest',
+      replacements: one('core/detection/suspicion.js', 'witness === null && obs !== null', 'false'),
+      shows: /^L1: /,
     },
   },
 ];
