@@ -157,7 +157,7 @@ export const settingsTable = {
     'startup_grace',
     duration(0),
     '30s',
-    'how long a worker that never saw the master waits for it, so that a slow boot causes no failover',
+    'how long the master may take to boot after every node that may lead was down',
   ),
   pgbouncer: setting(
     'pgbouncer',

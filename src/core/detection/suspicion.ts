@@ -17,6 +17,7 @@ import {
   votersOf,
 } from '../links/links.js';
 import { due, note, type Turn, wake } from '../links/turn.js';
+import { isInMaintenance, priorityOf } from '../model/plan.js';
 import type { Arrived, Keeper, Link, Standby, Suspicion } from '../model/state.js';
 import {
   failoverTimeMs,
@@ -79,13 +80,16 @@ function isMasterNoMore(k: Keeper, link: Link): boolean {
 }
 
 /**
- * When startup_grace ends. It gives the master time to boot after the whole cluster was down, so it counts
- * from the start of the node that has been up longest, if that was before this worker's start.
+ * When startup_grace ends. It gives the master time to boot after every node that may lead was down. So it
+ * counts from the start of the one that has been up longest, if that was before this worker's start.
  */
 function graceEnd(k: Keeper): number {
   let bootedAt = k.startedAt;
-  for (const { witness, obs, obsDoneAt } of k.links.values())
-    if (witness === null && obs !== null) bootedAt = Math.min(bootedAt, obsDoneAt - obs.birthAgeMs);
+  for (const { voter, witness, obs, obsDoneAt } of k.links.values()) {
+    if (witness !== null || obs === null) continue;
+    const mayLead = priorityOf(k.registry, voter, obs.priority) > 0 && !isInMaintenance(k.registry, voter);
+    if (mayLead) bootedAt = Math.min(bootedAt, obsDoneAt - obs.birthAgeMs);
+  }
   return Math.max(k.startedAt, bootedAt + k.settings.startupGraceMs);
 }
 

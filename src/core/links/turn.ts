@@ -61,6 +61,7 @@ const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'no-majority',
   'votes-held',
   'votes-refused',
+  'nodes-frozen',
   'peer-ahead',
   'newer-master',
 ]);

@@ -13,6 +13,7 @@ import { linkOf, observe, ownLink, voterNamed, votersOf } from '../links/links.j
 import type { Turn } from '../links/turn.js';
 import type { Awaited, SyncRow } from '../model/effects.js';
 import type { Master } from '../model/master-state.js';
+import { isInMaintenance } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
 import {
   failoverTimeMs,
@@ -117,9 +118,10 @@ export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boo
   };
   const answering = votersOf(k).filter(({ name }) => linkOf(k, name)?.session === 'open');
   const able = answering.filter((voter) => !needsRejoin(voter));
-  const hasWorker = ({ name }: Voter): boolean =>
+  const willRejoin = ({ name }: Voter): boolean =>
+    !isInMaintenance(k.registry, name) &&
     (linkOf(k, name)?.obs?.workers ?? []).some((worker) => mayBeOf(worker.name, name));
-  return able.length < neededVotes(k) && heldVoters(k).filter(needsRejoin).some(hasWorker);
+  return able.length < neededVotes(k) && heldVoters(k).filter(needsRejoin).some(willRejoin);
 }
 
 /**

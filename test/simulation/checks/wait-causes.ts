@@ -5,7 +5,7 @@ import type { Host } from '../model/host.js';
 import type { Majority } from './possible-master.js';
 
 const rewindOrCopy = 'a rewind or copy runs';
-const startupGrace = 'every node has just started (startup_grace)';
+const startupGrace = 'every node that may lead has just started (startup_grace)';
 const youngVoter = 'a restarted voter is younger than lease_ttl';
 
 /** L4 excuses these waits. The size of the data decides the first, and the operator the second. */
@@ -65,6 +65,8 @@ export function causeOfWait(
   if (awaitsLease) return named('election-outwaits');
   if (candidate !== undefined) return named(codeOf(candidate));
   if (hosts.some((host) => codeOf(host) === 'votes-refused')) return named('votes-refused');
-  const isBooting = hosts.every(({ server }) => now - server.bornAt < startupGraceMs);
+  const isBooting = hosts.every(
+    ({ server, settings }) => settings.priority === 0 || now - server.bornAt < startupGraceMs,
+  );
   return isBooting ? startupGrace : 'the standbys wait for the master (T)';
 }

@@ -50,7 +50,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
     case 'renew':
       return { kind: 'renewed' };
     case 'try-vote':
-      return yield* tryVote(session, context.host, command.nodes);
+      return yield* tryVote(session, context.host, command);
     case 'release':
       yield* release(session, command.resigns, command.noticeTo);
       return { kind: 'released', hasNotice: command.noticeTo !== null };

@@ -1,17 +1,26 @@
 /**
  * Takes and frees a vote, statement by statement. This is the model of src/postgres/voting/votes.ts and notices.ts.
  */
-import type { Heed } from '../../../src/core/model/effects.js';
+import type { Command, Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { StatementFailure } from './committing.js';
 import type { Host } from './host.js';
 import type { Session } from './session.js';
 
-export function* tryVote(session: Session, host: Host, nodes: readonly string[]): Generator<null, Answer> {
+/** The real statement looks every 2 ms. Fewer looks keep the runs fast. */
+const lookEveryMs = 10;
+
+export function* tryVote(
+  session: Session,
+  host: Host,
+  { nodes, waitMs = 0 }: Extract<Command, { kind: 'try-vote' }>,
+): Generator<number | null, Answer> {
   const { server } = session;
   const { leaseTtlMs } = host.settings;
   session.idleTimeoutMs = leaseTtlMs / server.clock.rate;
   yield null;
+  for (let waitedMs = 0; waitedMs < waitMs && server.locks.has(session.database); waitedMs += lookEveryMs)
+    yield lookEveryMs;
   const holder = server.locks.get(session.database);
   if (holder === undefined) {
     server.locks.set(session.database, session);
@@ -65,25 +74,24 @@ function isInForce({ server, configuration }: Session): boolean {
   return false;
 }
 
-/**
- * Checks for a notice with the last statement of a command. The real adapter sends one more statement for
- * that. Returns undefined if no check was made.
- */
+/** The sessions that hold a notice to this session's worker. The adapter looks for them ahead of a command. */
+export function noticesTo({ server, owner, database }: Session, host: Host): readonly Session[] {
+  const isSeen = (other: Session) => other.database === database || !host.mistakes.has('notices-by-database');
+  return [...server.sessions].filter((other) => other.noticeTo === owner && isSeen(other));
+}
+
+/** `wasFound`: a notice stood before the command ran. Returns undefined if the check does not count. */
 export function isUnderNotice(
-  { server, owner, database }: Session,
+  session: Session,
   host: Host,
   answer: Answer,
-  heed: Heed,
+  { heed, wasFound }: { readonly heed: Heed; readonly wasFound: boolean },
 ): boolean | undefined {
   if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return undefined;
-  let hasNotice = false;
-  for (const noticeSession of server.sessions) {
-    if (noticeSession.noticeTo !== owner) continue;
-    if (noticeSession.database !== database && host.mistakes.has('notices-by-database')) continue;
-    if (heed === 'end') server.endSession(noticeSession, 'planned-stop', 'ended for its notice');
-    else hasNotice = true;
-  }
-  return hasNotice;
+  if (!wasFound || heed === 'ask') return wasFound;
+  for (const giver of noticesTo(session, host))
+    session.server.endSession(giver, 'planned-stop', 'ended for its notice');
+  return false;
 }
 
 export function* release(session: Session, resigns: boolean, noticeTo: string | null): Generator<null, void> {

@@ -13,7 +13,7 @@ import type { Host } from './host.js';
 import { Connection } from './network.js';
 import type { Server } from './server.js';
 import type { Session } from './session.js';
-import { isUnderNotice } from './vote.js';
+import { isUnderNotice, noticesTo } from './vote.js';
 
 /** A command in progress. A session has at most one. */
 interface Pending {
@@ -23,6 +23,8 @@ interface Pending {
   readonly heed: Heed;
   readonly dueAt: number;
   steps: ReturnType<typeof runCommand> | null;
+  /** The check ahead of the command found a notice. */
+  wasFound: boolean;
 }
 
 /** A FATAL message has reached the client. */
@@ -68,7 +70,7 @@ class VoterSession {
   begin(id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const { world, clock } = this.#host;
     const dueAt = world.now + deadlineMs / clock.rate;
-    this.pending = { id, command, deadlineMs, heed, dueAt, steps: null };
+    this.pending = { id, command, deadlineMs, heed, dueAt, steps: null, wasFound: false };
     this.#watch(dueAt);
     this.connection.send(0, this.#arrive);
   }
@@ -114,6 +116,8 @@ class VoterSession {
       session.fenced = server.kind === 'node' && this.#model.fenced;
       session.rejoining = session.fenced && this.#model.rejoining;
     }
+    if (pending.steps === null && pending.heed !== 'no')
+      pending.wasFound = noticesTo(session, this.#host).length > 0;
     let answer = pending.steps === null ? answerAtOnce(session, pending.command, this.#host) : null;
     if (answer === null) {
       pending.steps ??= runCommand(session, pending.command, {
@@ -129,7 +133,7 @@ class VoterSession {
     session.idleSince = this.#host.world.now;
     session.watchIdle();
     this.#answer = this.#withMemory(answer);
-    if (answer !== null) this.#underNotice = isUnderNotice(session, this.#host, answer, pending.heed);
+    if (answer !== null) this.#underNotice = isUnderNotice(session, this.#host, answer, pending);
     this.connection.send(1, this.#answered);
   };
 

@@ -1,7 +1,7 @@
 /** A second fault strikes before the cluster has recovered, and writes must still resume soon (L1, L4, I17). */
 import { failoverTimeMs } from '../../../../src/core/model/types.js';
 import { one, type Scenario } from '../scenario.js';
-import type { Setting } from '../setting.js';
+import { neverLeads, type Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
 import { crashesForGood, mustServe } from '../steps/cluster.js';
 
@@ -159,8 +159,29 @@ export const secondFaults: readonly Scenario[] = [
     },
     without: {
       rule: 'startup_grace counts from the start of the node that has been up longest',
-      replacements: one('core/detection/suspicion.js', 'witness === null && obs !== null', 'false'),
+      replacements: one('core/detection/suspicion.js', 'if (mayLead)', 'if (false)'),
       shows: /^L1: /,
+    },
+  },
+  {
+    name: 'L2 the master boots 20 s after its standby, and the third node has priority 0',
+    why: 'that node has been up for long, but would never have replaced the master',
+    setting,
+    script(stage) {
+      neverLeads(stage.host('n3'));
+      stage.server('n3').reload();
+      stage.run(40_000);
+      stage.powerOff('n1', 'n2');
+      stage.run(5000);
+      stage.boot('n2');
+      stage.neverMaster(['n2', 'n3'], 20_000);
+      stage.boot('n1');
+      stage.untilMaster('n1');
+    },
+    without: {
+      rule: 'only a node that may lead ends startup_grace',
+      replacements: one('core/detection/suspicion.js', 'if (mayLead)', 'if (true)'),
+      shows: /should not be/,
     },
   },
 ];
