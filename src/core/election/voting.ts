@@ -3,6 +3,7 @@
  */
 
 import { watchVoters } from '../detection/polling.js';
+import { streamsFrom } from '../detection/suspicion.js';
 import { isAskedToPromote, mustBeRemade } from '../history/ranking.js';
 import {
   hasResigned,
@@ -176,6 +177,10 @@ function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
   const obs = linkOf(k, name)?.obs;
   const ours = ownLink(k).obs;
   if (name === k.settings.name || !obs || ours === null) return false;
+  // A fenced node that has this promotion needs no rewind, and waits for the holder of its vote to unfence it.
+  const self = votersOf(k).find((voter) => voter.name === k.settings.name);
+  const hasPromotion = obs.registry?.promotionId === ours.registry?.promotionId;
+  if (hasPromotion && self !== undefined && streamsFrom(obs, self)) return false;
   return mustBeRemade(obs, ours) && obs.ballot <= (ours.registry?.epoch ?? 0);
 }
 
