@@ -25,7 +25,7 @@ const reports: ReadonlySet<ReasonCode> = new Set<ReasonCode>(['node-lost', 'node
  */
 export function outageBoundMs({ settings }: Topology): number {
   const failoverMs = settings.keepaliveTimeMs * settings.keepaliveCount;
-  return 3 * failoverMs + settings.leaseTtlMs + 30_000;
+  return 3 * failoverMs + settings.leaseTtlMs + 45_000;
 }
 
 export class Outages {

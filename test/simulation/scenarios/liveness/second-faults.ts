@@ -3,7 +3,8 @@ import { failoverTimeMs } from '../../../../src/core/model/types.js';
 import { one, type Scenario } from '../scenario.js';
 import { neverLeads, type Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
-import { crashesForGood, mustServe } from '../steps/cluster.js';
+import { crashesForGood, mustServe, workerStartsServer } from '../steps/cluster.js';
+import { takesNoStandby } from '../steps/streams.js';
 
 const setting: Setting = { nodes: 3, names: 'ANY 1 (n1, n2, n3)' };
 
@@ -182,6 +183,32 @@ export const secondFaults: readonly Scenario[] = [
       rule: 'only a node that may lead ends startup_grace',
       replacements: one('core/detection/suspicion.js', 'if (mayLead)', 'if (true)'),
       shows: /should not be/,
+    },
+  },
+  {
+    name: 'L4 a fenced node follows the new master only after that master has freed its votes',
+    why: 'the master would leave the vote to the node for a rewind, while the node waits to be unfenced',
+    setting,
+    script(stage) {
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      stage.writeThrough('n2');
+      stage.powerOff('n2');
+      workerStartsServer(stage, 'n1');
+      const takesStandbys = takesNoStandby(stage.server('n3'));
+      stage.at('n3', 'promoted', () => stage.host('n1').stallWorker());
+      stage.untilDecision('n3', 'promoted');
+      stage.run(100);
+      stage.expectDecided('election-aborted', 'n3');
+      takesStandbys();
+      stage.until('n1 has the promotion', () => stage.row('n1').master === 'n3');
+      stage.host('n1').resumeWorker();
+      mustServe(stage, 10_000);
+    },
+    without: {
+      rule: 'a claim asks for the vote of a fenced node that follows it',
+      replacements: one('core/election/voting.js', 'if (hasPromotion &&', 'if (false &&'),
+      shows: /^L1: /,
     },
   },
 ];
