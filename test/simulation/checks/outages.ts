@@ -15,6 +15,8 @@ export interface Wait {
 }
 
 const sampleMs = 250;
+/** An outage follows a fault or a decision, so sampling stops after this long without one. */
+const watchMs = 10_000;
 
 /** Decisions that only report on a session. They begin no wait. */
 const reports: ReadonlySet<ReasonCode> = new Set<ReasonCode>(['node-lost', 'node-back', 'cannot-connect']);
@@ -40,22 +42,36 @@ export class Outages {
   /** Since when nothing has excused the present outage. */
   #unexcusedSince = 0;
   #cause = '';
+  #sampler: 'off' | 'idle' | 'running' = 'off';
+  #watchUntil = 0;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
   }
 
   start(): void {
-    this.#cluster.world.after(sampleMs, this.#sample);
+    this.#sampler = 'idle';
+    this.#watch();
+  }
+
+  #watch(): void {
+    const { world } = this.#cluster;
+    this.#watchUntil = world.now + watchMs;
+    if (this.#sampler !== 'idle') return;
+    this.#sampler = 'running';
+    this.#sampledAt = world.now;
+    world.after(sampleMs, this.#sample);
   }
 
   decided(host: Host, code: ReasonCode): void {
     if (!reports.has(code)) this.#decisions.set(host, code);
+    this.#watch();
   }
 
   /** A fault, a repair or an operator's action starts the allowed time again. */
   disturbed(): void {
     this.#unexcusedSince = this.#cluster.world.now;
+    this.#watch();
   }
 
   /** Ends the present outage, at the first acknowledged write or at the end of the run. */
@@ -75,7 +91,8 @@ export class Outages {
       this.disturbed();
     }
     this.#sampledAt = world.now;
-    this.start();
+    if (this.#outage === null && world.now > this.#watchUntil) this.#sampler = 'idle';
+    else world.after(sampleMs, this.#sample);
   };
 
   #count(outage: Map<string, number>): void {
