@@ -6,15 +6,16 @@ import type { Majority } from './possible-master.js';
 
 const rewindOrCopy = 'a rewind or copy runs';
 const startupGrace = 'every node that may lead has just started (startup_grace)';
+const failedStart = 'the delay after a failed start';
 const youngVoter = 'a restarted voter is younger than lease_ttl';
 
-/** L4 excuses these waits. The size of the data decides the first, and the operator the second. */
-export const excusedCauses: ReadonlySet<string> = new Set([rewindOrCopy, startupGrace]);
+/** The waits that L4 excuses. docs/internals/testing.md gives the reasons. */
+export const excusedCauses: ReadonlySet<string> = new Set([rewindOrCopy, startupGrace, failedStart]);
 
 /** The wait that begins with a decision. Other decisions are named by their reason code. */
 const waitsAfter: Partial<Record<ReasonCode, string>> = {
   'rejoin-failed': 'the delay after a failed rejoin',
-  'server-start-failed': 'the delay after a failed start',
+  'server-start-failed': failedStart,
   'rejoin-waits': 'a rejoin waits for other voters',
   'election-waits': 'a candidate lets a better one go first',
   'votes-held': 'a candidate re-points the nodes, or waits for a lease to end',
