@@ -12,7 +12,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     ambushCodes: ['handing-over'],
     latencyMs: 60,
     operations: ['switchover', 'switchover-to'],
-    seeds: [65],
+    seeds: [89],
   },
   {
     name: 'clients that an earlier worker paused are not resumed',
@@ -23,7 +23,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     ambushCodes: ['pools-paused'],
     settings: { poolPauseMs: 5000 },
     operations: ['switchover', 'switchover-to'],
-    seeds: [1],
+    seeds: [3],
   },
   {
     name: 'a server that is stopped for a handover can be started as a master',

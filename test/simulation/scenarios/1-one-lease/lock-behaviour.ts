@@ -3,10 +3,11 @@
  * survive an error (B8). SQL statements carry these rules, so the removals change the model.
  * `vote-sessions.test.ts` tests the real statements.
  */
+
 import { mistakenly } from '../../mutations/mutation.js';
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
-import { writesOn } from '../steps/cluster.js';
+import { mustServe, writesOn } from '../steps/cluster.js';
 
 /** A proxy between `worker` and `voter` maps the registry's database name to another database. */
 export function landsInOtherDatabase(stage: Stage, worker: string, voter: string): void {
@@ -65,6 +66,7 @@ export const lockBehaviour: readonly Scenario[] = [
     script(stage) {
       stage.host('n2').triesFailOn = 'n3';
       stage.powerOff('n1');
+      mustServe(stage, 90_000);
       stage.untilMaster('n3');
       stage.expectDecided('votes-refused', 'n2');
       stage.host('n2').triesFailOn = null;
