@@ -141,6 +141,11 @@ export const abandonedSessions: readonly Scenario[] = [
         stage.run(20);
         stage.cut('n2', 'n3');
         stage.endSessionOn('n3', 'n2');
+        // The cut falls between two requests for the vote of n5, so that the second one is delayed.
+        const isAsking = () =>
+          [...stage.server('n5').sessions].some(({ owner, running }) => owner === 'n2' && running);
+        stage.until('n5 has refused its vote', () => !isAsking(), 100);
+        stage.run(5);
         stage.cut('n2', 'n5');
         stage.untilDecision('n2', 'votes-held', 1000);
         stage.cut('n1', ['n2', 'n4', 'n5']);
