@@ -21,6 +21,8 @@ import type { ServerControl } from './server-control.js';
 const endBoundMs = 10_000;
 const startBoundMs = 60_000;
 const killedPollMs = 100;
+/** A kill waits this long to learn whether the disk responds. A new process would take as long. */
+const quickWriteMs = 15;
 
 /** The arguments of markFenced. */
 interface Marks {
@@ -94,7 +96,7 @@ export class LocalServer implements OwnServer {
       const responds = this.#disk.responds('data', markBoundMs);
       // Create standby.signal first, so that a supervisor's restart between the two steps starts no master. A
       // failure is ignored, because a disk that accepts no file must not keep the server alive.
-      await this.#control.hinderWritableStart();
+      await this.#control.hinderWritableStart(this.#disk.responds('data', quickWriteMs));
       if (!(await killServer(this.#disk.dataDirectory, endBoundMs)))
         throw new Error('some server processes are still running');
       if (await this.#takesWrites())

@@ -17,7 +17,7 @@ import {
   fencedMeanwhile,
   stopCleanly,
 } from './clean-stop.js';
-import { changeConfiguration, tryToCreateFile } from './configuration-change.js';
+import { changeConfiguration, tryToCreateFile, tryToCreateFileInThread } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
 import type { CloneCommand } from './copy/fill-options.js';
@@ -78,8 +78,11 @@ export interface ServerControl {
   endAllProcesses(boundMs: number): Promise<boolean>;
   /** From now on nobody can start this server as a master. */
   forbidWritableStart(): void;
-  /** Like forbidWritableStart, but waits only briefly for the disk. Used before killing a possible master. */
-  hinderWritableStart(): Promise<void>;
+  /**
+   * Like forbidWritableStart, but waits only briefly for the disk. Used before killing a possible master. It
+   * is faster if a test write has just ended.
+   */
+  hinderWritableStart(diskResponds?: Promise<boolean>): Promise<void>;
   /**
    * `diverged`: the data have left the cluster's history, as when a master is restored from an old backup.
    */
@@ -186,9 +189,10 @@ class LocalServerControl implements ServerControl {
     writeStandbySignal(this.#data);
   }
 
-  hinderWritableStart(): Promise<void> {
+  async hinderWritableStart(diskResponds?: Promise<boolean>): Promise<void> {
     this.#fencings += 1;
-    return tryToCreateFile(this.#standbySignal, signalBoundMs);
+    const create = (await diskResponds) === true ? tryToCreateFileInThread : tryToCreateFile;
+    return create(this.#standbySignal, signalBoundMs);
   }
 
   markFenced(names: string | null, diverged = false): void {

@@ -7,10 +7,26 @@ import { readChecks } from './votes.js';
 import { waitingQueryOf } from './waiting.js';
 import { writeEpoch } from './write-epoch.js';
 
+/** Loads PL/pgSQL and what the triggers of the registry use. It waits for no lock, and changes nothing. */
+export const loadTriggersBlock = `begin
+  perform set_config('lock_timeout', '1ms', true);
+  perform pgkeeper.registry_json(), pgkeeper.give_way();
+  execute 'explain update pgkeeper.node_info set is_master = false where is_master';
+  execute 'explain update pgkeeper.cluster_state set version = version + 1';
+end`;
+
+/** A missing or locked registry is no error here. */
+const loadTriggersSql = `do $$ begin ${loadTriggersBlock}; exception when others then null; end $$`;
+
 /** Makes a new session plan the statements of an election. A failure shows again when they are needed. */
 export function rehearseElection(session: SessionContext, isLocal: boolean): void {
   const statements: Promise<unknown>[] = [readChecks(session)];
-  if (isLocal) statements.push(readFailoverRequest(session), endSessions(session, 'plan'));
+  if (isLocal)
+    statements.push(
+      readFailoverRequest(session),
+      endSessions(session, 'plan'),
+      session.client.query(loadTriggersSql),
+    );
   else if (session.witness === null)
     statements.push(session.client.query(waitingQueryOf({ kind: 'streaming', host: '', port: 0 }, 0)));
   void Promise.allSettled(statements);

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { after, afterEach, before, test } from 'node:test';
+import type pg from 'pg';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Command } from '../../../src/core/model/effects.js';
+import { loadTriggersBlock } from '../../../src/postgres/voting/rehearsal.js';
 import { waitingQueryOf } from '../../../src/postgres/voting/waiting.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
@@ -162,4 +164,17 @@ test('a wait on the server ends when the standby streams from the awaited server
   assert.deepEqual(await standby.query('select sender_port from pg_stat_wal_receiver'), [
     { sender_port: port },
   ]);
+});
+
+test("the registry's triggers can be loaded in advance on a standby, and no setting stays changed", async () => {
+  const client = await servers.get('n2').connect();
+  cleanups.push(() => client.end());
+  const settings = async () =>
+    (await client.query('show lock_timeout; show synchronous_commit')) as unknown as pg.QueryResult[];
+  const before = (await settings()).map(({ rows }) => rows);
+  await client.query(`do $$ ${loadTriggersBlock} $$`);
+  assert.deepEqual(
+    (await settings()).map(({ rows }) => rows),
+    before,
+  );
 });
