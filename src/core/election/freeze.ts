@@ -6,6 +6,7 @@
  * undo it.
  */
 
+import { followsNobody } from '../detection/following.js';
 import { formatLsn } from '../formats/lsn.js';
 import { hasOwnWal } from '../history/own-wal.js';
 import {
@@ -82,16 +83,34 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   const ahead = nodeAhead(k, e);
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
   const missing = others.filter((voter) => !e.frozen.has(voter.name));
-  const boundMs = missing.every((voter) => mayNeedRewind(k, e, voter)) ? freezeBoundMs / 3 : freezeBoundMs;
-  if (missing.length > 0 && !due(k, turn, e.phaseAt + boundMs)) return;
+  const awaited = missing.map(({ name }) => name).filter((name) => !hasOnlyBallot(k, e, name));
+  if (awaitsStreams(k, turn, e, awaited, freezeBoundMs)) return;
   settle(k, turn, e, others.length - missing.length);
+}
+
+/** True if this election has pointed the node at nobody, because it has another history (freeze-node.ts). */
+function hasOnlyBallot(k: Keeper, e: Election, name: string): boolean {
+  const obs = linkOf(k, name)?.obs;
+  return e.cause === 'failover' && e.balloted.has(name) && !!obs && followsNobody(obs);
+}
+
+/** True while the election waits for these nodes to stream from here. */
+function awaitsStreams(
+  k: Keeper,
+  turn: Turn,
+  e: Election,
+  names: readonly string[],
+  boundMs: number,
+): boolean {
+  const isShort = names.every((name) => mayNeedRewind(k, e, name));
+  return names.length > 0 && !due(k, turn, e.phaseAt + (isShort ? freezeBoundMs / 3 : boundMs));
 }
 
 /**
  * True for a fenced node that has the ballot, missed a promotion, and is not needed to prove that no commit is
  * missing. It usually has WAL beyond the fork, and follows only after a rewind.
  */
-function mayNeedRewind(k: Keeper, e: Election, { name }: Voter): boolean {
+function mayNeedRewind(k: Keeper, e: Election, name: string): boolean {
   const obs = linkOf(k, name)?.obs;
   const local = ownLink(k).obs;
   if (e.cause === 'claim' || !e.balloted.has(name) || !obs?.fenced || !local?.registry) return false;
@@ -149,18 +168,18 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const heldNames = new Set(heldVoters(k).map((voter) => voter.name));
   // A node with more WAL of the previous timeline shows as streaming each time it is refused (walreceiver.c).
   // So judge by what this server has sent to it.
-  const strays = [...e.frozen].filter((name) =>
+  const unserved = [...e.frozen].filter((name) =>
     isOnEarlierTimeline(k, name)
       ? !isKnownToFollow(k, name)
       : hasUnrecordedPromotion(obs) && !isServed(obs, name),
   );
-  if (strays.length > 0 && !due(k, turn, e.phaseAt + 2 * freezeBoundMs)) return;
+  if (awaitsStreams(k, turn, e, unserved, 2 * freezeBoundMs)) return;
   // A node whose WAL cannot be compared with this one's may have anything, so it does not count.
   const isKnown = (name: string) => {
     const theirs = linkOf(k, name)?.obs;
     return name === k.settings.name || (!!theirs && isComparable(theirs, obs));
   };
-  const counts = (name: string) => heldNames.has(name) && !strays.includes(name) && isKnown(name);
+  const counts = (name: string) => heldNames.has(name) && !unserved.includes(name) && isKnown(name);
   const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));
   const formerHere = formerMasterIsHere(k, e, registry, here);
   if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, obs)) return;
@@ -173,7 +192,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     if (e.cause === 'claim') return failClaim(k, turn, `acknowledged commits may be on ${awaited}`);
     return abandon(k, turn, e, randomBetween(k, 500, 1500), awaited);
   }
-  for (const name of strays) e.frozen.delete(name);
+  for (const name of unserved) e.frozen.delete(name);
   note(k, turn, 'nodes-frozen', {
     frozen,
     nodes: [...e.frozen].filter((name) => name !== k.settings.name).join(', ') || 'none',
