@@ -63,8 +63,11 @@ const environment = {
   PGKEEPER_FAULT_CASE: values.case ?? '',
   ...paceOf(1),
 };
-/** These files load the processors or the disk. The others mostly wait for a timeout. */
-const heavy = ['five-hosts', 'nine-hosts', 'saturation', 'disks'];
+/**
+ * These files run alone. Most of them load the processors or the disk. A power cut must unmount its disk, and
+ * the hosts of another file would keep a copy of that mount.
+ */
+const heavy = ['five-hosts', 'nine-hosts', 'saturation', 'disks', 'power-cuts'];
 const ready = jobs.flatMap((job) =>
   withEnvironment([job], { ...environment, PGKEEPER_FAULT_RECORDS: recordsPathOf(job) }),
 );

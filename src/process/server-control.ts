@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
+import { shortRetryInterval } from '../postgres/voting/observation.js';
 import { postmasterEnvironment } from './archive/archive-command.js';
 import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
 import {
@@ -214,7 +215,10 @@ class LocalServerControl implements ServerControl {
 
   markStandbyOf(follow: string, slot: string): void {
     this.forbidWritableStart();
+    const retry = lastValue(readConfigurationFile(this.#autoConf).entries, 'wal_retrieve_retry_interval');
     changeConfiguration(this.#autoConf, {
+      // A rewound server accepts no session until its source has answered, so no worker could reset this.
+      ...(retry === shortRetryInterval ? { wal_retrieve_retry_interval: null } : {}),
       primary_conninfo: follow,
       // An empty value is written, not removed, because postgresql.conf may set it too.
       primary_slot_name: slot,

@@ -7,6 +7,7 @@ import { nodeOf } from '../../../src/cli/cluster/cluster-poll.js';
 import { refuseMaintenance } from '../../../src/cli/commands/failover.js';
 import { addFindingMetrics, measuredFindings } from '../../../src/cli/daemon/finding-metrics.js';
 import { diagnose, findingsFor, troublesOf } from '../../../src/cli/diagnosis/diagnose.js';
+import { warningText } from '../../../src/cli/diagnosis/finding.js';
 import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
 import { rehearsalOf, switchoverLosses } from '../../../src/cli/diagnosis/moves/switchover.js';
@@ -133,4 +134,29 @@ test('the advice on priority 0 claims nothing about silent nodes, and starts no 
   const found = diagnose({ cluster }).findings.find(({ code }) => code === 'no-candidate');
   assert.match(found?.text ?? '', /every standby that answers has priority 0/);
   assert.match(found?.mend ?? '', /^pgkeeper failover n1 /);
+});
+
+const warningsOf = (view: 'status' | 'explain', cluster: ClusterPoll) =>
+  findingsFor(view, diagnose({ cluster })).map(warningText).join('\n');
+
+test('status and explain name startup_grace while standbys that have just started wait for the master', () => {
+  const young = { observation: { birthAgeMs: 10_000 } };
+  const old = { observation: { birthAgeMs: 600_000 } };
+  for (const view of ['status', 'explain'] as const) {
+    const booting = warningsOf(view, clusterOf({ n1: lost, n2: young, n3: young }));
+    assert.match(
+      booting,
+      /wait about 35 s more for n1 to boot \(startup_grace, then T\).*pgkeeper failover n2/,
+    );
+    assert.doesNotMatch(warningsOf(view, clusterOf({ n1: lost, n2: young, n3: old })), /startup_grace/);
+    assert.doesNotMatch(warningsOf(view, clusterOf({ n1: young, n2: young, n3: young })), /startup_grace/);
+  }
+});
+
+test('status tells the operator to wait for a node that is being rewound, and not to start it', () => {
+  const held = { observation: { names: 'pgkeeper_hold', replication: [] } };
+  const text = warningsOf('status', clusterOf({ n1: held, n2: { ...lost, state: 'rejoining' }, n3: lost }));
+  assert.match(text, /n2 cannot be reached.*do not start it/);
+  assert.match(text, /commits on n1 wait.*n2 is being rewound or copied; wait until it streams/);
+  assert.match(text, /n3 cannot be reached.*start that server/);
 });

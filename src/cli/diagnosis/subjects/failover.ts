@@ -8,6 +8,7 @@ import { missingCommitsText } from '../forecast/missing-commits.js';
 import { neverPromoted } from '../forecast/never-promoted.js';
 import type { Obstacle } from '../forecast/obstacles.js';
 import { isOfReplay } from '../forecast/obstacles.js';
+import { startupGraceFindings } from './startup-grace.js';
 
 const topics: Readonly<Record<Obstacle['cause'], string>> = {
   'apply-delay': 'recovery_min_apply_delay',
@@ -34,6 +35,7 @@ export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): read
       : [findingOf(lagLimit, null, `failover is blocked: ${lagging.text}`, lagging.mend)]),
     ...(never === null ? [] : [findingOf(noCandidate, null, never.text, never.mend)]),
     ...delayFindings(cluster, forecast),
+    ...(forecast.would_promote === null ? [] : startupGraceFindings(cluster, forecast.would_promote)),
   ];
 }
 

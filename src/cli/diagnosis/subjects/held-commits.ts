@@ -3,7 +3,13 @@
 import { mustBeRemade } from '../../../core/history/ranking.js';
 import { holdNames, isOnThisHistory } from '../../../core/model/types.js';
 import { resolveWish } from '../../../core/replication/sync-plan.js';
-import { answeringNodes, answerOf, type ClusterPoll, holdsCommits } from '../../cluster/cluster-poll.js';
+import {
+  answeringNodes,
+  answerOf,
+  type ClusterPoll,
+  holdsCommits,
+  workerStateOf,
+} from '../../cluster/cluster-poll.js';
 import { syncModeOf } from '../../cluster/durability.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Advice } from '../finding.js';
@@ -15,11 +21,20 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
   if (strict !== null) return [strict];
   if (!holdsCommits(cluster)) return [];
   const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;
+  const rejoining = cluster.nodes
+    .filter(({ voter, poll }) => poll.kind === 'silent' && workerStateOf(cluster, voter.name) === 'rejoining')
+    .map(({ voter }) => voter.name);
   const unreachable = cluster.nodes.flatMap(({ voter, poll }) =>
-    poll.kind === 'silent' ? [`${voter.name} (${failureText(poll.failure)})`] : [],
+    poll.kind === 'silent' && !rejoining.includes(voter.name)
+      ? [`${voter.name} (${failureText(poll.failure)})`]
+      : [],
   );
   const causes = [
     ...replayObstacles(cluster),
+    ...rejoining.map((name) => ({
+      text: `${name} is being rewound or copied`,
+      mend: `wait until it streams; the log of its worker shows the progress`,
+    })),
     ...awaitingRejoin(cluster).map((name) => ({
       text: `${name} has to be rewound or copied before it can stream`,
       mend: `the worker of ${name} does that: check its log, and start it if it is not running`,

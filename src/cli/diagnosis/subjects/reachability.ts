@@ -2,7 +2,7 @@
 
 import type { Voter } from '../../../core/model/types.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
+import { type ClusterPoll, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { Reach } from '../../cluster/server-facts.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Finding } from '../finding.js';
@@ -60,8 +60,15 @@ function silentFinding(
     unreachable,
     name,
     `cannot be reached from here${nor}: ${failureText(failure)}`,
-    hostConditionsOf(cluster, name).includes('stopped') ? 'start its unit' : fixOf(kind, failure),
+    fixFor(cluster, name) ?? fixOf(kind, failure),
   );
+}
+
+/** Null unless the node's worker shows why its server is down. */
+function fixFor(cluster: ClusterPoll, name: string): string | null {
+  if (hostConditionsOf(cluster, name).includes('stopped')) return 'start its unit';
+  if (workerStateOf(cluster, name) !== 'rejoining') return null;
+  return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
 }
 
 function fixOf(kind: Voter['kind'], failure: Failure): string {
