@@ -182,7 +182,8 @@ export class TestServer {
 
   /** Sends SIGKILL to all the server's processes, like a power failure. Does not wait for them to exit. */
   kill(): void {
-    this.#signal('SIGKILL');
+    // A postmaster that saw a child die first would begin crash recovery, and look alive for a moment.
+    this.#signal('SIGSTOP', 'SIGKILL');
   }
 
   freeze(): void {
@@ -193,14 +194,16 @@ export class TestServer {
     this.#signal('SIGCONT');
   }
 
-  #signal(signal: NodeJS.Signals): void {
-    for (const { pid } of serverProcesses(this.dataDirectory)) {
-      try {
-        process.kill(pid, signal);
-      } catch {
-        // The process has already exited.
+  #signal(...signals: readonly NodeJS.Signals[]): void {
+    const processes = serverProcesses(this.dataDirectory);
+    for (const signal of signals)
+      for (const { pid } of processes) {
+        try {
+          process.kill(pid, signal);
+        } catch {
+          // The process has already exited.
+        }
       }
-    }
   }
 
   /** Opens a session. The caller must close it. */

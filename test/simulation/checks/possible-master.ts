@@ -55,7 +55,8 @@ function isSound(cluster: Cluster, server: Server, state: Registry): boolean {
   if (server.replayDelayMs > 0 || server.recovery.paused) return false;
   if ([...server.sessions].some(({ blocksReplay }) => blocksReplay)) return false;
   if (isInMaintenance(state, host.name)) return false;
-  if (host.state === 'rejoining') return true;
+  // A worker that has never read the registry finishes a copy outside the core, which the model lacks (run.ts).
+  if (host.state === 'rejoining') return host.worker.conninfoOf(host.name) !== null;
   // A worker does not start a server that an operator has stopped.
   const isStopped = server.life === 'stopping' || (server.life === 'down' && server.cleanShutdown);
   return !server.broken && !(isStopped && host.state !== 'fenced' && !server.handingOver);
