@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { grantsFor } from '../../../src/postgres/registry/grants.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { runProgram } from '../../../src/process/run-command.js';
+import { textOf } from '../../../src/process/text-of.js';
 import { keeperRole, TestCluster, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { auditWrites } from '../../../src/testbed/writer.js';
@@ -48,6 +49,15 @@ async function stopCluster(old: FailoverCluster): Promise<void> {
   for (const name of ['n2', 'n1', 'n3']) await old.node(name).server.stop();
 }
 
+/**
+ * PostgreSQL 15.20 gives every column the option pg_attver, and pg_upgrade fails if the new server is too old
+ * to know it, as 18.6 is. The two versions come from different sources here, so the target may lag.
+ */
+async function forgetColumnVersions({ server }: TestNode): Promise<void> {
+  await server.query(`update pg_attribute set attoptions = null
+    where attrelid >= 16384 and attoptions::text ~ '^[{]pg_attver=[0-9]+[}]$'`);
+}
+
 async function upgrade({ server: from }: TestNode, { server: to }: TestNode): Promise<void> {
   const [oldBin, newBin] = [from.installation.binDirectory, to.installation.binDirectory];
   const args = [
@@ -67,7 +77,8 @@ async function upgrade({ server: from }: TestNode, { server: to }: TestNode): Pr
     ['-c', 'cd "$0" && exec "$@"', to.folder, join(newBin, 'pg_upgrade'), '--no-sync', ...args],
     { deadlineMs: 120_000, asOwnerOf: to.folder },
   );
-  assert.ok(result.ok, result.output);
+  const [, log] = /last few lines of "(.*)"/.exec(result.output) ?? [];
+  assert.ok(result.ok, `${result.output}${log === undefined ? '' : textOf(log).slice(-2000)}`);
 }
 
 async function cloneFrom(master: TestNode, { name, server, worker }: TestNode): Promise<void> {
@@ -103,6 +114,7 @@ test('a cluster that is upgraded with pg_upgrade keeps its rows and events, and 
     await old.untilAllVote('n2');
     const master = await fresh.addServer('n2');
     await master.server.initialise(newer.major >= 18 ? ['--no-data-checksums'] : []);
+    await forgetColumnVersions(old.node('n2'));
     await stopCluster(old);
     await upgrade(old.node('n2'), master);
 
