@@ -66,8 +66,11 @@ faultSuite('a second fault before a rejoin', { nodes: 3, syncNames: 'ANY 1 (n1, 
       const since = Date.now();
       await scene.untilWhole();
       const messages = returning.worker.decisions(since).map(({ msg }) => msg);
-      assert.match(messages.join('\n'), /fresh copy.*, since a rewind from .* was interrupted/);
-      return { master: 'either', codes: ['rejoin-failed', 'master-ready'] };
+      // The worker ends the rewind, unless the source's new kernel has reset the connection before.
+      const copied =
+        /fresh copy.*, since a rewind (from .* was interrupted|was not possible \(pg_rewind: exit)/;
+      assert.match(messages.join('\n'), copied);
+      return { master: 'either', codes: ['rejoined', 'master-ready'] };
     },
   );
 
