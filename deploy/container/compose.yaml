@@ -3,7 +3,7 @@
 name: pgkeeper
 
 x-container: &container
-  image: ${PGKEEPER_IMAGE:-localhost/pgkeeper:0.4.0}
+  image: ${PGKEEPER_IMAGE:-localhost/pgkeeper:0.5.0}
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

@@ -10,6 +10,7 @@ const releases: Readonly<Record<string, string>> = {
   '0.1.0': '7eb9db6',
   '0.2.0': '052a132',
   '0.3.0': 'dca8a8db',
+  '0.4.0': 'dfc1c4ea',
 };
 
 export class ReleasedProgram {

@@ -15,7 +15,7 @@ import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { ReleasedProgram } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
 
-for (const version of ['0.3.0', '0.2.0', '0.1.0']) {
+for (const version of ['0.4.0', '0.3.0', '0.2.0', '0.1.0']) {
   const released = ReleasedProgram.build(version);
   if (released === null) {
     test(`a rolling upgrade from ${version}`, (context) =>

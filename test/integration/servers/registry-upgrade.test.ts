@@ -42,21 +42,27 @@ const secondRows = `${witnessByHand('w')}; insert into pgkeeper.node_plan values
   update pgkeeper.cluster_plan set pause = 'on';
   insert into pgkeeper.requests (kind, target, epoch) values ('switchover', 'n2', 0)`;
 
+const thirdGrants = `${secondGrants};
+  grant select, insert, update, delete on pgkeeper.lag_samples, pgkeeper.replica_info, pgkeeper.replication_hosts,
+    pgkeeper.settings, pgkeeper.settings_trial to ${role};
+  grant select on pgkeeper.history, pgkeeper.lag_history to ${role}`;
+const thirdRows = `${secondRows}; insert into pgkeeper.replica_info (name, conninfo) values ('r1', 'host=r');
+  insert into pgkeeper.replication_hosts (name, host) values ('n2', 'second');
+  insert into pgkeeper.settings values ('work_mem', '8MB', now(), 'postgres');
+  insert into pgkeeper.lag_samples (at, master, name, state) values (now(), 'n1', 'n2', 'streaming')`;
+
 /** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
 const releases = [
   { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
   { version: '0.2.0', count: 2, grants: secondGrants, rows: secondRows },
+  { version: '0.3.0', count: 3, grants: thirdGrants, rows: thirdRows },
   {
-    version: '0.3.0',
-    count: 3,
-    grants: `${secondGrants};
-      grant select, insert, update, delete on pgkeeper.lag_samples, pgkeeper.replica_info, pgkeeper.replication_hosts,
-        pgkeeper.settings, pgkeeper.settings_trial to ${role};
-      grant select on pgkeeper.history, pgkeeper.lag_history to ${role}`,
-    rows: `${secondRows}; insert into pgkeeper.replica_info (name, conninfo) values ('r1', 'host=r');
-      insert into pgkeeper.replication_hosts (name, host) values ('n2', 'second');
-      insert into pgkeeper.settings values ('work_mem', '8MB', now(), 'postgres');
-      insert into pgkeeper.lag_samples (at, master, name, state) values (now(), 'n1', 'n2', 'streaming')`,
+    version: '0.4.0',
+    count: 4,
+    grants: `${thirdGrants};
+      grant select, insert, update, delete on pgkeeper.hba, pgkeeper.upgrade to ${role}`,
+    rows: `${thirdRows}; insert into pgkeeper.hba values ('current', 'host all all all reject', now(), 'postgres');
+      insert into pgkeeper.upgrade (id, plan) values ('u1', '{}')`,
   },
 ] as const;
 

@@ -22,6 +22,11 @@ const released = {
   'extension/upgrades/pg_keeper--0.2.0--0.3.0.sql':
     '82e4ac9fc0afd049612e4d9d03640fe28e20796b399d0c519b1d145e648206a1',
   'migrations/0003_pg_keeper-0.3.0.sql': 'd8d5f8ebe134808b1b5310c833b6f8814879fcc91f4ce959e58aa406f97786d6',
+  'extension/released/pg_keeper--0.4.0.sql':
+    '00628a309a5ee8a6bd03cac5806e101d18ffb7febf1358804ce5a097dfb5ea2e',
+  'extension/upgrades/pg_keeper--0.3.0--0.4.0.sql':
+    '29a55cbfc49bcde2d048909408980aa82504a35eafc07cd42f44cfc323734bc7',
+  'migrations/0004_pg_keeper-0.4.0.sql': '3e5e15471ae60e2a840b5e5afa66ec9058fcf84a1d563fffa6a0cca85438c3f9',
 };
 
 test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
