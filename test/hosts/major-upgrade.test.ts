@@ -5,6 +5,7 @@ import { until } from '../../src/testbed/until.js';
 import { installNewerServer, newBin } from '../support/newer-server.js';
 import { asPostgres, debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
+import { amcheckOptions } from '../support/upgrade-scene.js';
 
 const cluster = new PackagedCluster();
 after(() => cluster.end());
@@ -114,4 +115,23 @@ cluster.step('a master that has lost its power is fenced at the boot', async () 
   await cluster.untilWrites(first);
   await first.powerOn();
   assert.match(await first.run(`journalctl -b -u ${upgraded.unit}`), /it starts as a standby/);
+});
+
+cluster.step('every node passes pg_amcheck', async () => {
+  const { master, standbys } = await cluster.untilWhole();
+  const amcheck = async (host: SystemdHost, ...more: readonly string[]) => {
+    const [{ folders }] = await cluster.query(
+      host,
+      "select current_setting('unix_socket_directories') as folders",
+    );
+    const options = ['-h', folders.split(',')[0], ...amcheckOptions, ...more];
+    assert.equal(await host.run(`${asPostgres} ${newBin}/pg_amcheck ${options.join(' ')} 2>&1`), '');
+  };
+  await amcheck(master, '--install-missing');
+  const [{ lsn }] = await cluster.query(master, 'select pg_current_wal_flush_lsn() as lsn');
+  for (const host of standbys) {
+    const sql = `select where pg_last_wal_replay_lsn() >= '${lsn}'`;
+    await until(`${host.name} has replayed ${lsn}`, async () => (await cluster.query(host, sql)).length > 0);
+    await amcheck(host);
+  }
 });

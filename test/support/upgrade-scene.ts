@@ -3,13 +3,16 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { keywordOf } from '../../src/core/formats/conninfo.js';
+import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
+import { runProgram } from '../../src/process/run-command.js';
 import { type Phase, readJournal } from '../../src/process/upgrade/journal.js';
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import { type Outcome, type Running, start } from './command-line.js';
 import { LoopbackCluster, succeeds } from './loopback-cluster.js';
-import { assertNoneLost, assertNoOverlap } from './safety.js';
+import { assertNoneLost, assertNoOverlap, assertSafe } from './safety.js';
 import { installation, type SetupHost } from './setup-host.js';
 import { Witness } from './witness.js';
 
@@ -23,6 +26,40 @@ export const forgetColumnVersionsSql = `update pg_attribute set attoptions = nul
 const targetBin = process.env['PGKEEPER_TEST_UPGRADE_BIN'] || process.env['PGKEEPER_TEST_NEWEST_BIN'];
 export const target = targetBin ? findPostgres(targetBin) : installation;
 export const whyNoUpgrade = target.major > installation.major ? false : 'there is no newer PostgreSQL';
+
+/** pg_amcheck exits with 0 when it skips a database, so a caller must also demand that it prints nothing. */
+export const amcheckOptions = ['--all', '--heapallindexed'] as const;
+
+async function amcheck(host: SetupHost, ...more: readonly string[]): Promise<void> {
+  const directory = readDataDirectory(host.data);
+  if (typeof directory === 'string') assert.fail(directory);
+  const socket = ['host', 'port'].map((name) => `--${name}=${keywordOf(localConninfo(directory), name)}`);
+  const { ok, output } = await runProgram(
+    join(target.binDirectory, 'pg_amcheck'),
+    [...socket, '--no-password', ...amcheckOptions, ...more],
+    { deadlineMs: 300_000, asOwnerOf: host.data, readsAll: true },
+  );
+  assertSafe(
+    !/lacks matching|invariant violated|heap table/.test(output),
+    `${host.name} is corrupt: ${output}`,
+  );
+  assert.ok(ok && output === '', `pg_amcheck on ${host.name}: ${output}`);
+}
+
+/** Checks every table and index of every database on each server. */
+export async function assertAmcheckPasses(master: SetupHost, servers: readonly SetupHost[]): Promise<void> {
+  await amcheck(master, '--install-missing');
+  const [{ lsn }] = await master.query('select pg_current_wal_flush_lsn() as lsn');
+  const sql = `select where pg_last_wal_replay_lsn() >= $1`;
+  for (const host of servers.filter((one) => one !== master)) {
+    await until(
+      `${host.name} has replayed ${lsn}`,
+      async () => (await host.query(sql, [lsn])).length > 0,
+      60_000,
+    );
+    await amcheck(host);
+  }
+}
 
 export class UpgradeScene extends LoopbackCluster {
   witness: Witness | null = null;
@@ -138,6 +175,11 @@ export class UpgradeScene extends LoopbackCluster {
       master.name,
     );
     assertNoOverlap(overlapOf(acknowledged));
+  }
+
+  /** `replicas`: the servers to check besides the three nodes. */
+  async assertAmcheckPasses(...replicas: readonly SetupHost[]): Promise<void> {
+    await assertAmcheckPasses(await this.untilWhole(), [...this.hosts, ...replicas]);
   }
 
   async majors(): Promise<readonly number[]> {

@@ -254,17 +254,9 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
           `${host.name} has the master's rows`,
           async () => assert.deepEqual(await rowsOf(host), rows) ?? true,
         );
-        const login = ['-h', '127.0.0.1', '-p', String(scene.portOf(host)), '-U', 'postgres'];
-        await tool(
-          host,
-          'pg_amcheck',
-          ...login,
-          '--heapallindexed',
-          '--exclude-relation=public.scratch*',
-          'postgres',
-        );
         assert.deepEqual(await host.query(badMaps), []);
       }
+      await scene.assertAmcheckPasses();
       const former = master;
       await former.crash();
       master = await scene.untilSettled(former);

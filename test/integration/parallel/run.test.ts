@@ -14,7 +14,7 @@ import { succeeds } from '../../support/loopback-cluster.js';
 import { RunNode } from '../../support/run-node.js';
 import { assertNoneLost, assertNoOverlap, assertSafe, withLogs } from '../../support/safety.js';
 import { setupFolder } from '../../support/setup-host.js';
-import { forgetColumnVersionsSql } from '../../support/upgrade-scene.js';
+import { assertAmcheckPasses, forgetColumnVersionsSql } from '../../support/upgrade-scene.js';
 
 const whyNot = whyNoHosts();
 if (whyNot !== null) console.error(`!! NOT TESTED: pgkeeper run: ${whyNot}`);
@@ -356,6 +356,14 @@ describe('pgkeeper run', { concurrency: false, skip: whyNot ?? false }, () => {
         ),
         [{ quorum: 'strict', memory: '6MB' }],
       );
+    const servers = nodes.map(({ server }) => server);
+    const roles = await Promise.all(
+      servers.map((server) => server.query('select where pg_is_in_recovery()')),
+    );
+    await assertAmcheckPasses(
+      servers[roles.findIndex((rows) => rows.length === 0)] ?? assert.fail(),
+      servers,
+    );
   });
 });
 

@@ -123,5 +123,9 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
     assert.ok(!existsSync(cloned), 'clone_command has run');
     await succeeds(scene.run(n1, 'switchover', 'n2'));
     await scene.assertNothingLost(await scene.untilSettled(n1));
+    // The replica must replay the installation of amcheck.
+    await replica.query('alter system set recovery_min_apply_delay = 0');
+    await replica.query('select pg_reload_conf()');
+    await scene.assertAmcheckPasses(replica);
   });
 });
