@@ -30,6 +30,7 @@ const versionFiles = [
   'servers/registry-settings',
   'servers/registry-upgrade',
   'servers/registry-writers',
+  'servers/replacement',
   'servers/resignation',
   'servers/round-trips',
   'servers/schema-drift',

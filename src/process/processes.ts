@@ -64,6 +64,19 @@ function fromProc(dataDirectory: string): readonly ServerProcess[] {
   return found;
 }
 
+/** The data directories of all servers on this host that this user may see. Empty except on Linux. */
+export function runningDataDirectories(): readonly string[] {
+  const found = new Set<string>();
+  for (const pid of process.platform === 'linux' ? readdirSync('/proc').filter(Number) : []) {
+    try {
+      if (/postgres|postmaster/.test(statLineOf(pid))) found.add(readlinkSync(`/proc/${pid}/cwd`));
+    } catch {
+      // The process has exited, or belongs to another user.
+    }
+  }
+  return [...found];
+}
+
 /** Has room for the pid, the name, the state and the parent. */
 const statBuffer = Buffer.alloc(128);
 

@@ -7,6 +7,7 @@ import { shortRetryInterval } from '../../postgres/voting/observation.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { type CopyOutcome, copyFrom } from '../../process/copy/base-copy.js';
+import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { removeEntry } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
 import {
@@ -90,7 +91,9 @@ export async function copyStandby(
         ? error.message
         : String(error);
     throw new CommandFailure(exitCodes.failed, `the copy failed: ${what}`, [
-      'The partial copy was removed. Run the same command again.',
+      readUnfinished(target.dataDirectory) === null
+        ? `${target.dataDirectory} is unchanged. Fix the cause, and run the same command again.`
+        : `No server can start in ${target.dataDirectory} until a copy is complete. Fix the cause, and run the same command again.`,
       ...(plan.command === ''
         ? []
         : ["To copy the running server instead of a backup, add --clone-command ''."]),

@@ -7,7 +7,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { readControlFile } from '../../process/control-file.js';
-import { canReplace } from '../../process/copy/base-copy.js';
+import { canReplace, contentsOf } from '../../process/copy/replacement.js';
 import { lackOfRoom } from '../../process/copy/room.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
 import { dataDirectoryNamedIn, readDataDirectory } from '../../process/data-directory.js';
@@ -75,10 +75,6 @@ function debianFolders(): readonly string[] {
   const list = (folder: string) =>
     existsSync(folder) ? readdirSync(folder).map((one) => join(folder, one)) : [];
   return list(debianFolder).flatMap((version) => (statSync(version).isDirectory() ? list(version) : []));
-}
-
-function contentsOf(folder: string): readonly string[] {
-  return existsSync(folder) ? readdirSync(folder).filter((name) => name !== 'lost+found') : [];
 }
 
 function identifierOf(dataDirectory: string): string | null {
@@ -150,7 +146,7 @@ function refuseOldData(dataDirectory: string, permission: Permission, found: Ref
     found.add(
       refused(
         `what is in ${dataDirectory} cannot be kept: it is a mount point or a link, has tablespaces or its WAL elsewhere, or its parent may not be written to`,
-        ['--force --remove-old removes it before the copy begins.'],
+        ['pgkeeper clone --force --remove-old replaces it, and keeps nothing of it.'],
       ),
     );
 }

@@ -9,7 +9,10 @@ import type { FillOptions } from './fill-options.js';
 import type { Tablespaces } from './outside-places.js';
 
 export interface CopySource {
+  readonly major: number;
   readonly tablespaces: Tablespaces;
+  /** The sizes of those outside the data directory, by oid. Empty if the role may not see them. */
+  readonly tablespaceBytes: ReadonlyMap<string, number>;
   /** The size of what goes into the data directory, without WAL. Null if the role may not see it. */
   readonly bytes: number | null;
 }
@@ -33,8 +36,9 @@ async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T
 /** Throws if the source does not answer, or cannot be copied with this role and the installed programs. */
 export async function askSource({ source, binDirectory }: FillOptions): Promise<CopySource> {
   return withRoom(source, async (client) => {
-    const { rows } = await client.query<{ may: boolean }>(
-      'select rolreplication or rolsuper as may from pg_roles where rolname = current_user',
+    const { rows } = await client.query<{ may: boolean; major: number }>(
+      `select rolreplication or rolsuper as may, current_setting('server_version_num')::int / 10000 as major
+       from pg_roles where rolname = current_user`,
     );
     if (rows[0]?.may !== true) throw new Error('the role may not copy the master: it needs REPLICATION');
     if (!hasBaseBackup(binDirectory)) await refuseTablespaces(client);
@@ -42,7 +46,13 @@ export async function askSource({ source, binDirectory }: FillOptions): Promise<
       'select oid::text, pg_tablespace_location(oid) as place from pg_tablespace',
     );
     const tablespaces = new Map(spaces.rows.map(({ oid, place }) => [oid, place]));
-    return { tablespaces, bytes: await sizeOf(client) };
+    const sizes = await client
+      .query<{ oid: string; bytes: number }>(
+        `select oid::text, pg_tablespace_size(oid)::float8 as bytes from pg_tablespace where pg_tablespace_location(oid) like '/%'`,
+      )
+      .catch(() => ({ rows: [] }));
+    const tablespaceBytes = new Map(sizes.rows.map(({ oid, bytes }) => [oid, bytes]));
+    return { major: rows[0].major, tablespaces, tablespaceBytes, bytes: await sizeOf(client) };
   });
 }
 
@@ -61,7 +71,9 @@ export async function tryStreaming({ source, binDirectory, slot }: FillOptions):
     withClient(source, options, async (wal) => {
       await files.query('IDENTIFY_SYSTEM');
       const name = `pgkeeper_try_${randomBytes(6).toString('hex')}`;
-      if (slot === undefined) await wal.query(`CREATE_REPLICATION_SLOT ${name} TEMPORARY PHYSICAL`);
+      if (slot !== undefined) return;
+      await wal.query(`CREATE_REPLICATION_SLOT ${name} TEMPORARY PHYSICAL`);
+      await wal.query(`DROP_REPLICATION_SLOT ${name}`);
     }),
   );
 }

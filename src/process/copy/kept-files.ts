@@ -134,7 +134,7 @@ export function restoreConfiguration(dataDirectory: string, kept: KeptFiles): vo
   }
 }
 
-function replaceByLink(path: string, target: string): void {
+export function replaceByLink(path: string, target: string): void {
   const temporary = `${path}.pgkeeper`;
   removeEntry(temporary);
   symlinkSync(target, temporary);

@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { runningDataDirectories } from '../processes.js';
 import { textOf } from '../text-of.js';
 import { walNames } from './data-layout.js';
 
@@ -91,25 +92,19 @@ export function mappingsFor(
   return [...given, ...own];
 }
 
-/** The outside folders that a copy writes to, and expects to be empty. */
-function filledPlaces(
-  dataDirectory: string,
-  source: Tablespaces,
-  mappings: readonly string[],
-): readonly string[] {
-  const spaces = [...source.values()].filter((there) => there.startsWith('/'));
-  const wal = walPlaceOf(dataDirectory);
-  return [
-    ...spaces.map((there) => {
-      const mapping = isMapped(there, mappings);
-      return mapping === undefined ? there : mapping.slice(escaped(there).length + 1).replaceAll('\\=', '=');
-    }),
-    ...(wal === null ? [] : [wal]),
-  ];
+/** The folder on this host for each of the source's tablespaces that lie outside its data directory. */
+export function tablespacePlaces(source: Tablespaces, mappings: readonly string[]): Tablespaces {
+  const placeOf = (there: string): string =>
+    isMapped(there, mappings)
+      ?.slice(escaped(there).length + 1)
+      .replaceAll('\\=', '=') ?? there;
+  return new Map(
+    [...source].filter(([, there]) => there.startsWith('/')).map(([oid, there]) => [oid, placeOf(there)]),
+  );
 }
 
 /** This server's entries in those folders. No two servers of one version can share a tablespace folder. */
-function ownParts(dataDirectory: string): readonly string[] {
+export function ownParts(dataDirectory: string): readonly string[] {
   const version = join(dataDirectory, 'PG_VERSION');
   const partsIn = (folder: string, names: RegExp) =>
     (existsSync(folder) ? readdirSync(folder) : [])
@@ -133,7 +128,9 @@ function ownParts(dataDirectory: string): readonly string[] {
  */
 export function refuseShared(dataDirectory: string, source: Tablespaces, mappings: readonly string[]): void {
   const own = new Set(ownParts(dataDirectory));
-  for (const place of filledPlaces(dataDirectory, source, mappings)) {
+  refuseUsedByOthers(dataDirectory, own);
+  const wal = walPlaceOf(dataDirectory);
+  for (const place of [...tablespacePlaces(source, mappings).values(), ...(wal === null ? [] : [wal])]) {
     if (!existsSync(place)) continue;
     const folder = realpathSync(place);
     const others = readdirSync(folder).filter(
@@ -143,6 +140,29 @@ export function refuseShared(dataDirectory: string, source: Tablespaces, mapping
       throw new Error(
         `${place} holds ${others.slice(0, 3).join(', ')} too, which does not belong to this server; move it away, because a copy needs that folder to be empty`,
       );
+  }
+}
+
+/** A data directory that was copied with its links leads to the tablespaces and the WAL of the original. */
+function refuseUsedByOthers(dataDirectory: string, own: ReadonlySet<string>): void {
+  if (own.size === 0) return;
+  const folders = new Set([...own].map((part) => dirname(part)));
+  for (const other of runningDataDirectories().filter((path) => path !== realpathSync(dataDirectory))) {
+    const shared = partsInUse(other).find((part) => own.has(part) || folders.has(part));
+    if (shared !== undefined)
+      throw new Error(
+        `the server that runs in ${other} uses ${shared} too; remove the link to it from ${dataDirectory}, because a copy would empty it`,
+      );
+  }
+}
+
+/** The folder of a running server's WAL, and its parts in tablespaces. */
+function partsInUse(dataDirectory: string): readonly string[] {
+  try {
+    return [realpathSync(join(dataDirectory, 'pg_wal')), ...ownParts(dataDirectory)];
+  } catch {
+    // This user can remove nothing of a server whose files it may not read.
+    return [];
   }
 }
 

@@ -1,14 +1,59 @@
-/** Is there room for a second copy beside a data directory? */
-import { existsSync, statfsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+/** Is there room for a copy: beside a data directory, inside it, or in its place? */
+import { existsSync, statfsSync, statSync } from 'node:fs';
+import { lstat, readdir, realpath } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
 import { formatBytes } from '../../text/bytes.js';
 
 /** Describes the lack of space, with both sizes. Null if there is enough, or if that is unknown. */
 export function lackOfRoom(dataDirectory: string, neededBytes: number | null): string | null {
   const place = dirname(resolve(dataDirectory));
   if (neededBytes === null || !existsSync(place)) return null;
-  const { bavail, bsize } = statfsSync(place);
-  const freeBytes = bavail * bsize;
+  const freeBytes = freeAt(place);
   if (freeBytes >= neededBytes) return null;
   return `the source has ${formatBytes(neededBytes)}, and only ${formatBytes(freeBytes)} are free at ${place}`;
+}
+
+function freeAt(place: string): number {
+  const { bavail, bsize } = statfsSync(place);
+  return bavail * bsize;
+}
+
+/** The size of the source leaves out the WAL that it writes during the copy. */
+const withWal = (bytes: number): number => 1.5 * bytes + 64 * 2 ** 20;
+
+/** Does a copy fit into the data directory while the old data are there? They stand in for an unknown size. */
+export async function hasRoomInside(dataDirectory: string, neededBytes: number | null): Promise<boolean> {
+  return freeAt(dataDirectory) >= withWal(neededBytes ?? (await bytesIn(await realpath(dataDirectory))));
+}
+
+/** Like lackOfRoom, for the bytes that each folder needs, when the paths in `removed` are gone. */
+export async function lackOfRoomAfterRemoval(
+  needs: readonly (readonly [string, number])[],
+  removed: readonly string[],
+): Promise<string | null> {
+  const deviceOf = (path: string): number => statSync(existingPartOf(path)).dev;
+  for (const [place] of needs) {
+    const isThere = (path: string): boolean => deviceOf(path) === deviceOf(place);
+    const needed = needs.reduce((sum, [path, bytes]) => sum + (isThere(path) ? bytes : 0), 0);
+    let room = freeAt(existingPartOf(place));
+    for (const path of removed.filter(isThere))
+      if (room < needed) room += await bytesIn(await realpath(path));
+    if (room < needed)
+      return `the copy needs ${formatBytes(needed)} at ${place}, and even without the old data only ${formatBytes(room)} would be free`;
+  }
+  return null;
+}
+
+/** The path itself, or else its nearest ancestor that exists. */
+export function existingPartOf(path: string): string {
+  return existsSync(path) ? path : existingPartOf(dirname(path));
+}
+
+/** Follows no links. What cannot be read counts as nothing. */
+async function bytesIn(path: string): Promise<number> {
+  const stats = await lstat(path).catch(() => null);
+  if (stats?.isDirectory() !== true) return stats?.size ?? 0;
+  let bytes = 0;
+  for (const name of await readdir(path).catch(() => [])) bytes += await bytesIn(join(path, name));
+  return bytes;
 }

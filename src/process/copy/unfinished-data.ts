@@ -6,9 +6,10 @@
  * only if the parent is not writable.
  */
 
-import { existsSync, readdirSync, readFileSync, statSync, truncateSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { flush, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
+import { isLink } from './outside-places.js';
 
 export interface Unfinished {
   readonly what: 'rewind' | 'copy';
@@ -39,6 +40,18 @@ export function copyFolderOf(dataDirectory: string): string {
 
 export function oldFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-old');
+}
+
+/** A name for old data that are kept. Only the operator removes them. */
+export function newSetAsideName(dataDirectory: string): string {
+  return besideOf(dataDirectory, `old-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
+}
+
+/** The old data that copies have kept, oldest first. */
+export function setAsideData(dataDirectory: string): readonly string[] {
+  const prefix = besideOf(dataDirectory, 'old-');
+  const paths = readdirSync(dirname(prefix)).map((name) => join(dirname(prefix), name));
+  return paths.filter((path) => path.startsWith(prefix)).sort();
 }
 
 export function unfinishedPlaces(dataDirectory: string): readonly [string, string] {
@@ -85,7 +98,8 @@ export function finishSwap(dataDirectory: string): boolean {
   if (existsSync(dataDirectory)) return false;
   const [copy, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
   if (!existsSync(old)) return false;
-  moveEntry(existsSync(join(copy, 'standby.signal')) ? copy : old, dataDirectory);
+  moveEntry(existsSync(join(copy, 'standby.signal')) ? copy : realpathSync(old), dataDirectory);
+  if (isLink(old)) removeEntry(old);
   return true;
 }
 

@@ -19,7 +19,6 @@ import {
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import { canReplace } from '../../../src/process/copy/base-copy.js';
 import {
   keepAside,
   replaceLinks,
@@ -32,6 +31,7 @@ import {
   refuseShared,
   removeOwnParts,
 } from '../../../src/process/copy/outside-places.js';
+import { canReplace } from '../../../src/process/copy/replacement.js';
 import { lackOfRoom } from '../../../src/process/copy/room.js';
 import {
   copyFolderOf,

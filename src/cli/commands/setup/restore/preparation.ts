@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { lastValue, readConfigurationFile } from '../../../../process/configuration-file.js';
-import { canReplace } from '../../../../process/copy/base-copy.js';
+import { canReplace } from '../../../../process/copy/replacement.js';
 import { dataPlaceOf } from '../../../../process/data-directory.js';
 import { workerRuns } from '../../../../process/single-worker.js';
 import { riskWarnings } from '../../../../settings/cluster/risks.js';

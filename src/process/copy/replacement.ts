@@ -1,0 +1,154 @@
+/**
+ * Decides how a copy replaces a data directory, and finds out beforehand whether it can. The old data stay until
+ * the copy is complete wherever that is possible. Otherwise every known obstacle is ruled out first.
+ */
+import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { describeFailure, runProgram } from '../run-command.js';
+import { askSource, type CopySource, tryStreaming } from './copy-source.js';
+import { hasBaseBackup } from './fill-copy.js';
+import type { FillOptions } from './fill-options.js';
+import { oddFiles } from './odd-files.js';
+import {
+  isLink,
+  isMountPoint,
+  mappingsFor,
+  ownParts,
+  refuseMountsInside,
+  refuseShared,
+  tablespacePlaces,
+  tablespacesOf,
+  walPlaceOf,
+} from './outside-places.js';
+import { existingPartOf, hasRoomInside, lackOfRoom, lackOfRoomAfterRemoval } from './room.js';
+import { refuseUnreadableSource } from './source-files.js';
+import { mayLieBeside, readUnfinished } from './unfinished-data.js';
+
+export interface Replacement extends FillOptions {
+  /** Replaced by the copy. May be missing or empty. */
+  readonly dataDirectory: string;
+  /** May the old data be removed before the copy is complete? Default: yes. */
+  readonly mayEmpty?: boolean;
+}
+
+export interface ReplacementPlan {
+  /** `beside` and `inside` the data directory keep the old data until the copy is complete. `emptied` does not. */
+  readonly where: 'beside' | 'inside' | 'emptied';
+  /** OLD=NEW */
+  readonly tablespaces: readonly string[];
+}
+
+const programBoundMs = 30_000;
+
+/** Throws the reason why no copy can replace the data. The server may be running, and its data do not change. */
+export async function planReplacement(request: Replacement): Promise<ReplacementPlan> {
+  const { dataDirectory, tablespaces: given = [] } = request;
+  const source = await askSource(request);
+  refuseMountsInside(dataDirectory);
+  // Half rewound or half copied data are useless, and may be removed to make room.
+  const isWorthless = readUnfinished(dataDirectory) !== null;
+  if (canReplace(dataDirectory)) {
+    const lack = lackOfRoom(dataDirectory, source.bytes);
+    if (lack === null) return { where: 'beside', tablespaces: given };
+    if (!isWorthless) throw new Error(lack);
+  }
+  const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
+  refuseShared(dataDirectory, source.tablespaces, tablespaces);
+  await tryStreaming(request);
+  if (isWorthless || contentsOf(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
+  await refuseLockedFolders(dataDirectory);
+  const places = tablespacePlaces(source.tablespaces, tablespaces);
+  const isAllInside = places.size === 0 && !hasOutsideParts(dataDirectory);
+  if (isAllInside && (await hasRoomInside(dataDirectory, source.bytes)))
+    return { where: 'inside', tablespaces };
+  if (request.mayEmpty === false)
+    throw new Error(
+      'the old data would have to be removed before the copy begins, and no other node has the data of the master; to copy anyway, stop this worker and run pgkeeper rejoin --copy',
+    );
+  await refuseUnfitPlaces(dataDirectory, source, places);
+  // Without a fallback, clone_command does not use pg_basebackup.
+  if (!request.command?.text.trim() || request.command.onFailure !== undefined) {
+    await refuseUnfitProgram(request, source);
+    await refuseUnreadableSource(request, { dataDirectory, major: source.major });
+  }
+  return { where: 'emptied', tablespaces };
+}
+
+/** lost+found belongs to the file system, not to the server. */
+export function contentsOf(folder: string): readonly string[] {
+  return existsSync(folder) ? readdirSync(folder).filter((name) => name !== 'lost+found') : [];
+}
+
+/**
+ * Can a copy be swapped in by renaming? A mount point cannot be renamed, a symlink would be lost, and the
+ * parent may belong to another user. Tablespaces and WAL on other paths occupy the folders that the copy
+ * needs.
+ */
+export function canReplace(dataDirectory: string): boolean {
+  const parent = dirname(resolve(dataDirectory));
+  try {
+    accessSync(parent, constants.W_OK);
+    if (!mayLieBeside(dataDirectory) || isMountPoint(dataDirectory)) return false;
+    return !isLink(dataDirectory) && !hasOutsideParts(dataDirectory);
+  } catch {
+    return false;
+  }
+}
+
+function hasOutsideParts(dataDirectory: string): boolean {
+  return walPlaceOf(dataDirectory) !== null || tablespacesOf(dataDirectory).length > 0;
+}
+
+/** The removal would stop halfway at a folder of another user. */
+async function refuseLockedFolders(dataDirectory: string): Promise<void> {
+  if (process.getuid?.() === 0) return;
+  for (const { path, kind, stats, isForeign } of await oddFiles(dataDirectory)) {
+    const isSpared = path === 'lost+found' || /^pg_tblspc\/\d+(\/(?!PG_)|$)/.test(path);
+    if (isSpared || !isForeign || !stats.isDirectory() || kind === 'link') continue;
+    const folder = join(dataDirectory, path);
+    const isEmpty = await readdir(folder).then(
+      (names) => names.length === 0,
+      () => false,
+    );
+    if (!isEmpty)
+      throw new Error(
+        `the server's user may not remove what is in ${folder}; move it out of the data directory, or give it to that user`,
+      );
+  }
+}
+
+/** `places`: the local folder of each tablespace of the source, by oid. */
+async function refuseUnfitPlaces(
+  dataDirectory: string,
+  source: CopySource,
+  places: ReadonlyMap<string, string>,
+): Promise<void> {
+  for (const place of [...places.values(), walPlaceOf(dataDirectory) ?? dataDirectory]) {
+    const options = { deadlineMs: programBoundMs, asOwnerOf: dataDirectory };
+    const test = ['-c', 'test -d "$0" && test -w "$0"', existingPartOf(place)];
+    if (!(await runProgram('sh', test, options)).ok)
+      throw new Error(
+        `the copy needs the folder ${place}, and the server's user may not write there; create it for that user`,
+      );
+  }
+  const needs = [...places].map(([oid, place]) => [place, source.tablespaceBytes.get(oid) ?? 0] as const);
+  const removed = [dataDirectory, ...ownParts(dataDirectory)];
+  const lack = await lackOfRoomAfterRemoval([[dataDirectory, source.bytes ?? 0], ...needs], removed);
+  if (lack !== null) throw new Error(lack);
+}
+
+async function refuseUnfitProgram(
+  { binDirectory, dataDirectory }: Replacement,
+  { major }: CopySource,
+): Promise<void> {
+  if (!hasBaseBackup(binDirectory)) return;
+  const program = join(binDirectory, 'pg_basebackup');
+  const result = await runProgram(program, ['--version'], {
+    deadlineMs: programBoundMs,
+    asOwnerOf: dataDirectory,
+  });
+  if (!result.ok) throw new Error(describeFailure(program, result, programBoundMs));
+  const own = Number(/\(PostgreSQL\) (\d+)/.exec(result.output)?.[1]);
+  if (own < major) throw new Error(`${program} is of PostgreSQL ${own}, and the source runs ${major}`);
+}

@@ -1,0 +1,190 @@
+/** A copy that cannot succeed leaves the old data as they were, also where they cannot be moved aside. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, type TestContext, test } from 'node:test';
+import { type CopyRequest, copyFrom } from '../../../src/process/copy/base-copy.js';
+import { planReplacement } from '../../../src/process/copy/replacement.js';
+import {
+  finishSwap,
+  oldFolderOf,
+  readUnfinished,
+  setAsideData,
+} from '../../../src/process/copy/unfinished-data.js';
+import { findPostgres } from '../../../src/process/find-postgres.js';
+import { makeTestFolder } from '../../../src/testbed/cluster.js';
+import { freePort } from '../../../src/testbed/free-port.js';
+import { freshFolder } from '../../../src/testbed/owned-folder.js';
+import { TestServer } from '../../../src/testbed/server.js';
+import { skipLoudly } from '../../support/skip.js';
+
+const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
+const { binDirectory } = installation;
+const hasTrial = installation.major >= 15;
+
+describe('the replacement of a data directory', { concurrency: false }, () => {
+  const folder = makeTestFolder();
+  const mounts: string[] = [];
+  let source: TestServer;
+  let count = 0;
+
+  before(async () => {
+    const port = await freePort('127.0.0.1');
+    source = new TestServer({ name: 'source', folder, port, host: '127.0.0.1', installation, settings: {} });
+    await source.initialise();
+    await source.start();
+    await source.query('create role copier login replication');
+  });
+
+  after(async () => {
+    await source.remove();
+    for (const place of mounts) execFileSync('umount', [place]);
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  /** Stands for old data. A linked pg_wal forces their removal before the copy. */
+  function oldData(kind: 'plain' | 'link' | 'linked-wal'): string {
+    const host = freshFolder(folder, `host${++count}`);
+    const data = join(host, 'data');
+    if (kind === 'link') symlinkSync(freshFolder(host, 'real'), data);
+    else freshFolder(host, 'data');
+    if (kind === 'linked-wal') symlinkSync(freshFolder(host, 'wal'), join(data, 'pg_wal'));
+    writeFileSync(join(data, 'PG_VERSION'), `${installation.major}\n`);
+    writeFileSync(join(data, 'precious'), 'x');
+    return data;
+  }
+
+  const requestFor = (dataDirectory: string, more: Partial<CopyRequest> = {}): CopyRequest => ({
+    source: source.conninfo(),
+    dataDirectory,
+    binDirectory,
+    ...more,
+  });
+
+  async function failsUnchanged(data: string, why: RegExp, more: Partial<CopyRequest> = {}): Promise<void> {
+    const names = readdirSync(data);
+    await assert.rejects(copyFrom(requestFor(data, more)), why);
+    assert.deepEqual(readdirSync(data), names);
+    assert.equal(readUnfinished(data), null);
+  }
+
+  async function isReplaced(data: string, more: Partial<CopyRequest> = {}): Promise<void> {
+    await copyFrom(requestFor(data, more));
+    assert.ok(existsSync(join(data, 'global', 'pg_control')));
+    assert.deepEqual(
+      readdirSync(data).filter((name) => /precious|pgkeeper/.test(name)),
+      [],
+    );
+    assert.equal(readUnfinished(data), null);
+  }
+
+  function mounted(context: TestContext, place: string, size: string): boolean {
+    const { uid, gid } = statSync(place);
+    const options = `size=${size},uid=${uid},gid=${gid},mode=700`;
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', options, 'none', place]).status === 0)
+      return mounts.push(place) > 0;
+    skipLoudly(context, 'no tmpfs can be mounted');
+    return false;
+  }
+
+  for (const name of ['lost+found', 'base/1/note'])
+    test(`the source may not read its ${name}`, async (context) => {
+      const path = join(source.dataDirectory, name);
+      if (name === 'lost+found') mkdirSync(path, { mode: 0 });
+      else writeFileSync(path, 'x', { mode: 0 });
+      context.after(() => rmSync(path, { recursive: true }));
+      const denied = /(lost\+found|note)".*: Permission denied/;
+      await failsUnchanged(oldData('link'), denied);
+      await failsUnchanged(oldData('linked-wal'), denied);
+      if (hasTrial)
+        await failsUnchanged(oldData('linked-wal'), denied, { source: `${source.conninfo()} user=copier` });
+    });
+
+  test('an unreadable file behind a link is no obstacle, because pg_basebackup skips it', {
+    skip: !hasTrial,
+  }, async (context) => {
+    const link = join(source.dataDirectory, 'keys');
+    mkdirSync(join(folder, 'keys'), { mode: 0 });
+    symlinkSync(join(folder, 'keys'), link);
+    context.after(() => rmSync(link));
+    await isReplaced(oldData('linked-wal'));
+  });
+
+  test('a copy inside keeps the old data until it is complete, so it needs no other standby', async () => {
+    const data = oldData('link');
+    await failsUnchanged(data, /clone_command: exit code 1/, { command: { text: 'false', nodeName: 'n2' } });
+    await isReplaced(data, { mayEmpty: false });
+  });
+
+  test('pg_basebackup does not run', async () => {
+    const broken = freshFolder(folder, 'bin');
+    writeFileSync(join(broken, 'pg_basebackup'), '', { mode: 0o644 });
+    await failsUnchanged(oldData('linked-wal'), /bin\/pg_basebackup: /, { binDirectory: broken });
+  });
+
+  test('the source has no free slot', async (context) => {
+    context.after(() => source.query('select pg_drop_replication_slot(slot_name) from pg_replication_slots'));
+    await source.query(`select pg_create_physical_replication_slot('taken' || g)
+      from generate_series(1, current_setting('max_replication_slots')::int) g`);
+    await failsUnchanged(oldData('linked-wal'), /all replication slots are in use/);
+  });
+
+  test('a mount point is emptied first only if the copy then fits', async (context) => {
+    for (const size of ['8m', '100m']) {
+      const data = freshFolder(folder, `mount-${size}`);
+      if (!mounted(context, data, size)) return;
+      mkdirSync(join(data, 'lost+found'), { mode: 0o700 });
+      writeFileSync(join(data, 'precious'), Buffer.alloc(size === '8m' ? 1 : 90_000_000));
+      if (size === '8m') await failsUnchanged(data, /even without the old data only .* would be free/);
+      else await isReplaced(data);
+    }
+  });
+
+  test('a link leads to the WAL of a server that runs', async () => {
+    const data = oldData('plain');
+    symlinkSync(join(source.dataDirectory, 'pg_wal'), join(data, 'pg_wal'));
+    await failsUnchanged(data, /the server that runs in .* uses .*pg_wal too/);
+  });
+
+  test('data that were set aside outlast a kill during the swap, and later copies', async () => {
+    const data = oldData('plain');
+    const { old } = await copyFrom(requestFor(data, { keepOld: true }));
+    assert.deepEqual(setAsideData(data), [old]);
+    // The state between the two renames.
+    symlinkSync(old ?? '', oldFolderOf(data));
+    renameSync(data, `${data}.pgkeeper-copy`);
+    assert.ok(finishSwap(data));
+    await isReplaced(data);
+    assert.ok(existsSync(join(old ?? '', 'precious')));
+    // Release 0.4.0 left this at the same moment. A container's volume may then get a new, empty folder.
+    renameSync(old ?? '', oldFolderOf(data));
+    for (const name of readdirSync(data)) rmSync(join(data, name), { recursive: true });
+    await isReplaced(data, { keepOld: true });
+    assert.deepEqual(
+      setAsideData(data).map((path) => existsSync(join(path, 'precious'))),
+      [true],
+    );
+  });
+
+  test('the folder of a tablespace cannot be made, or is too small', async (context) => {
+    const there = freshFolder(folder, 'space');
+    await source.query(`create tablespace elsewhere location '${there}'`);
+    await source.query('create table ballast tablespace elsewhere as select generate_series(1, 50000)');
+    const [data, closed, small] = [oldData('link'), join(folder, 'closed'), freshFolder(folder, 'small')];
+    const at = (place: string) => ({ tablespaces: [`${there}=${place}`] });
+    mkdirSync(closed, { mode: 0o555 });
+    await failsUnchanged(data, /needs the folder .*closed\/space/, at(join(closed, 'space')));
+    assert.equal((await planReplacement(requestFor(data, at(small)))).where, 'emptied');
+    if (mounted(context, small, '1m')) await failsUnchanged(data, /the copy needs .* at .*small/, at(small));
+  });
+});
