@@ -349,3 +349,39 @@ tests:
             exp_annotations:
               summary: 'The PostgreSQL program of n1 in cluster c was replaced on disk.'
               description: 'A failover may fail until the server is restarted. Run pgkeeper restart --pending.'
+
+  - name: a login that keeps failing, but not one that fails for a minute
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_login_failing{cluster_name="c", node_name="n2", server="n3", login="replication"}'
+        values: 0 1x10
+      - series: 'pgkeeper_login_failing{cluster_name="c", node_name="n1", server="n3", login="worker"}'
+        values: 0x3 1 0x6
+    alert_rule_test:
+      - alertname: PgkeeperLoginFails
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c', node_name: 'n2', server: 'n3', login: 'replication' }
+            exp_annotations:
+              summary: 'n2 of cluster c cannot open a new replication connection to n3.'
+              description: 'Open sessions still work, but a failover may fail. pgkeeper status shows the error.'
+
+  - name: a certificate from 30 days before its end until its renewal
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_expiry_time_seconds{cluster_name="c", node_name="n1", kind="server-certificate", subject="n1"}'
+        values: 2592300x10 31536000x5
+    alert_rule_test:
+      - alertname: PgkeeperExpiresSoon
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: PgkeeperExpiresSoon
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1', kind: 'server-certificate', subject: 'n1' }
+            exp_annotations:
+              summary: 'On n1 of cluster c, the server-certificate of n1 expires within 30 days.'
+              description: 'Renew it, and reload the server. pgkeeper check shows the date.'
+      - alertname: PgkeeperExpiresSoon
+        eval_time: 13m
+        exp_alerts: []

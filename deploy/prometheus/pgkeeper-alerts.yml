@@ -159,6 +159,23 @@ groups:
           summary: 'The PostgreSQL program of {{ $labels.node_name }} in cluster {{ $labels.cluster_name }} was replaced on disk.'
           description: 'A failover may fail until the server is restarted. Run pgkeeper restart --pending.'
 
+      - alert: PgkeeperLoginFails
+        expr: pgkeeper_login_failing == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.node_name }} of cluster {{ $labels.cluster_name }} cannot open a new {{ $labels.login }} connection to {{ $labels.server }}.'
+          description: 'Open sessions still work, but a failover may fail. pgkeeper status shows the error.'
+
+      - alert: PgkeeperExpiresSoon
+        expr: pgkeeper_expiry_time_seconds - time() < 30 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: 'On {{ $labels.node_name }} of cluster {{ $labels.cluster_name }}, the {{ $labels.kind }} of {{ $labels.subject }} expires within 30 days.'
+          description: 'Renew it, and reload the server. pgkeeper check shows the date.'
+
       - alert: PgkeeperFailedOver
         expr: increase(pgkeeper_elections_won_total{kind="failover"}[15m]) > 0
         labels:

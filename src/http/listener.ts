@@ -17,6 +17,8 @@ export interface ListenerOptions extends CredentialFiles {
 export interface Listener {
   /** Reads the certificate and the token again. If it rejects, the old ones stay in use. */
   reload(): Promise<void>;
+  /** The certificate chain in use, in PEM. Empty without TLS. */
+  certificates(): string;
   close(): void;
 }
 
@@ -52,6 +54,7 @@ export async function listen(
       credentials = await readCredentials(options);
       if (server instanceof tls.Server && credentials.tls !== null) server.setSecureContext(credentials.tls);
     },
+    certificates: () => String(credentials.tls?.cert ?? ''),
     close: () => {
       server.close();
       connections.closeAll();

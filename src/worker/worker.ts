@@ -12,7 +12,7 @@ import { newKeeper } from '../core/model/new-keeper.js';
 import { comesBackFenced, isMasterLeaving } from '../core/model/plan.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Keeper } from '../core/model/state.js';
-import { type CoreSettings, failoverTimeMs, type Voter } from '../core/model/types.js';
+import { type CoreSettings, failoverTimeMs, type Registry, type Voter } from '../core/model/types.js';
 import { type NodeView, nodeView } from '../core/node-view.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
@@ -79,6 +79,11 @@ export class Worker {
   /** A node's registered conninfo. Null if the node is not registered, or the registry is not known yet. */
   conninfoOf(node: string): string | null {
     return this.#conninfoOf(node);
+  }
+
+  /** The newest cluster state that this worker knows. */
+  get registry(): Registry | null {
+    return this.#keeper.registry;
   }
 
   /** The other registered nodes. Those with an open session come first. */

@@ -14,7 +14,7 @@ import {
   type Voter,
 } from '../../core/model/types.js';
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
-import { classifyFailure, type Failure } from '../../postgres/client/failure.js';
+import { classifyFailure, type Failure, type FailureKind } from '../../postgres/client/failure.js';
 import { type Judged, judge } from '../../settings/check.js';
 import { definitionOf } from '../../settings/settings.js';
 import { mergeEntries, type SettingEntry } from '../../settings/sources.js';
@@ -359,10 +359,12 @@ export function answerOf(cluster: Pick<ClusterPoll, 'nodes'>, name: string | nul
   return answered(nodeOf(cluster, name));
 }
 
-/** The voters that run, but had no connection for this poll. Workers keep the sessions that they have there. */
+const refusals: readonly FailureKind[] = ['too-many-connections', 'auth', 'tls', 'local', 'privilege'];
+
+/** The voters on which this poll's login failed, although they may run. Workers keep the sessions that they have there. */
 export function unknownVoters({ nodes, registry }: ClusterPoll): readonly string[] {
   return nodes
-    .filter(({ poll }) => poll.kind === 'silent' && poll.failure.kind === 'too-many-connections')
+    .filter(({ poll }) => poll.kind === 'silent' && refusals.includes(poll.failure.kind))
     .map(({ voter }) => voter.name)
     .filter((name) => registry.voters.some((voter) => voter.name === name));
 }

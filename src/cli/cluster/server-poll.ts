@@ -11,6 +11,7 @@ import {
   durabilityIn,
   durabilityNoticeSql,
 } from '../../postgres/reports/durability-notice.js';
+import { type LoginReport, loginReportIn, loginReportSql } from '../../postgres/reports/login-report.js';
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import {
@@ -80,6 +81,8 @@ export interface Answered {
    * withdraws it a few seconds after the stream is back.
    */
   readonly streamingError?: string | null;
+  /** What the trial logins of this server's worker have found. */
+  readonly logins?: LoginReport;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
   readonly hasLogicalSlots?: boolean;
@@ -96,7 +99,7 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice,
-  ${streamingErrorSql} as streaming_error,
+  ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   (select json_build_object('failsOn', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end,
@@ -133,6 +136,7 @@ interface DetailsRow {
   readonly worker_shows: string | null;
   readonly durability_notice: string | null;
   readonly streaming_error: string | null;
+  readonly login_report: string | null;
   readonly pending_restart: readonly string[];
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
@@ -225,6 +229,7 @@ async function readDetails(
     workerSettings: shownSettingsOf(details.worker_shows),
     durability: durabilityIn(details.durability_notice),
     streamingError: streamingErrorIn(details.streaming_error),
+    logins: loginReportIn(details.login_report),
     pendingRestart: details.pending_restart,
     hasLogicalSlots: details.has_logical_slots,
     archiver: details.archiver,

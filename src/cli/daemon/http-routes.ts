@@ -22,7 +22,7 @@ export function routesOf(sources: RouteSources): Routes {
     ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
     ...dashboardRoutes(sources, snapshot, () => serversOf(sources)),
     ['/in-service', inServiceRoute(sources)],
-    ['/metrics', metricsRoute(sources, sources.tally, figures, sources.hostConditions)],
+    ['/metrics', metricsRoute(sources, sources.tally, figures, sources.hostConditions, sources.logins)],
     ['/metrics/cluster', findingMetricsRoute(sources, snapshot)],
   ]);
 }

@@ -6,6 +6,7 @@ import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { Listener, ListenerOptions } from '../../http/listener.js';
 import type { Routes } from '../../http/route.js';
 import type { Logger } from '../../logging.js';
+import { certificatesIn, datesOf, type EndDate } from '../../postgres/client/end-dates.js';
 import { messageOf } from '../../text/error-text.js';
 import type { RouteSources } from './route-sources.js';
 
@@ -32,6 +33,12 @@ export class HttpService {
     this.#wanted = wanted;
     if (isSame) this.#restarts = this.#restarts.then(() => this.#reloadFiles());
     else this.#restartSoon();
+  }
+
+  /** Those of the certificates in use, which a renewed file replaces only at a reload. */
+  endDates(): readonly EndDate[] {
+    const certificates = certificatesIn(this.#listener?.certificates() ?? '');
+    return datesOf('http-certificate', this.#wanted?.tls?.certFile ?? '', certificates);
   }
 
   async #reloadFiles(): Promise<void> {

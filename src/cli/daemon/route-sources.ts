@@ -1,5 +1,6 @@
 /** What the routes of the HTTP listener read from the worker. */
 import type { DecisionTally } from '../../http/metrics/decision-tally.js';
+import type { LoginFigures } from '../../http/metrics/login-metrics.js';
 import type { NodeSource } from '../../http/route.js';
 import type { HostCondition } from '../../postgres/reports/host-notices.js';
 import type { Settings } from '../../settings/settings.js';
@@ -9,6 +10,7 @@ export interface RouteSources extends NodeSource {
   readonly settings: () => Settings;
   readonly tally: DecisionTally;
   readonly hostConditions: () => readonly HostCondition[];
+  readonly logins: () => LoginFigures;
   /** The other registered nodes, those that answer first. */
   readonly otherNodes: () => readonly NodeAddress[];
 }

@@ -41,6 +41,7 @@ import { refuseWrongPlace } from './duplicate-name.js';
 import { EventHook } from './event-hook.js';
 import { HostWatch } from './host-watch.js';
 import { HttpService } from './http-service.js';
+import { LoginWatch } from './login-watch.js';
 import { RestartService } from './restart-service.js';
 import { RoleHook } from './role-hook.js';
 import { shownSettings } from './shown-settings.js';
@@ -122,6 +123,7 @@ class Daemon {
   readonly #service: ServiceManager;
   readonly #hostWatch: HostWatch;
   readonly #streamingWatch: StreamingWatch;
+  readonly #loginWatch: LoginWatch;
   readonly #upkeep: WorkerUpkeep;
   readonly #upgrades: UpgradeService;
   readonly #http: HttpService;
@@ -181,6 +183,15 @@ class Daemon {
       dataDirectory: settings.dataDirectory ?? '',
       warn: (message) => this.#logger.warn(message),
     });
+    this.#loginWatch = new LoginWatch({
+      view: () => this.#worker.view(),
+      registry: () => (this.#upkeep.view.masterLeaves ? null : this.#worker.registry),
+      nodeName,
+      ownConninfo,
+      dataDirectory: settings.dataDirectory ?? '',
+      listenerDates: () => this.#http.endDates(),
+      note: (note) => this.#worker.note(note),
+    });
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
       sources: request,
@@ -235,6 +246,7 @@ class Daemon {
         settings: () => this.#settings,
         otherNodes: () => this.#worker.otherNodes(),
         hostConditions: () => this.#hostWatch.conditions,
+        logins: () => this.#loginWatch.figures,
       },
       this.#logger,
     );
@@ -402,6 +414,7 @@ class Daemon {
         this.#durabilityNotice.stop();
         this.#hostWatch.stop();
         this.#streamingWatch.stop();
+        this.#loginWatch.stop();
         this.#http.configure(null);
         this.#diskProbe?.stop();
         const goesOn = outcome === 'leaves-cluster';
@@ -443,6 +456,7 @@ class Daemon {
       this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
       void this.#hostWatch.start();
+      this.#loginWatch.soon();
       this.#finishClusterStart();
       this.#upgrades.start();
       const endWatch = this.#service.watch(() => this.#stopping || this.#worker.takesTurns());
@@ -553,6 +567,8 @@ class Daemon {
     const before = JSON.stringify(this.#settings);
     this.#settings = next;
     if (!this.#stopping) this.#http.configure(next.http);
+    // The reload may have changed pg_hba.conf or a certificate.
+    this.#loginWatch.soon();
     if (JSON.stringify(next) === before) return;
     this.#core = coreSettingsOf(next, this.#core.seed);
     this.#logger.level = next.logLevel;

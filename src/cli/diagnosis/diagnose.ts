@@ -4,6 +4,7 @@
  */
 import type { ClusterPoll } from '../cluster/cluster-poll.js';
 import type { Following } from '../cluster/following-probe.js';
+import type { SeenEndDates } from '../cluster/login-poll.js';
 import type { MoveFacts } from '../cluster/move-facts.js';
 import type { Reach, ServerFacts } from '../cluster/server-facts.js';
 import type { Finding, View } from './finding.js';
@@ -22,6 +23,7 @@ import { hostFindings } from './subjects/hosts.js';
 import { identityFindings } from './subjects/identity.js';
 import { lagFindings } from './subjects/lag.js';
 import { logicalFindings } from './subjects/logical-slots.js';
+import { loginFindings } from './subjects/logins.js';
 import { plannedFindings } from './subjects/planned-work.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
@@ -39,6 +41,7 @@ export interface Survey {
   readonly reach?: readonly Reach[];
   readonly following?: Following | null;
   readonly moveFacts?: MoveFacts;
+  readonly endDates?: SeenEndDates;
 }
 
 export interface Diagnosis {
@@ -47,11 +50,19 @@ export interface Diagnosis {
   readonly findings: readonly Finding[];
 }
 
-export function diagnose({ cluster, servers, reach = [], following = null, moveFacts }: Survey): Diagnosis {
+export function diagnose({
+  cluster,
+  servers,
+  reach = [],
+  following = null,
+  moveFacts,
+  endDates = new Map(),
+}: Survey): Diagnosis {
   const forecast = forecastOf(cluster);
   const findings = [
     ...identityFindings(cluster),
     ...reachabilityFindings(cluster, reach),
+    ...loginFindings(cluster, endDates, Date.now()),
     ...workerFindings(cluster),
     ...diskFindings(cluster),
     ...archiveFindings(cluster),

@@ -3,6 +3,7 @@ import type { ServerFigures } from '../../core/model/server-figures.js';
 import { type Answer, type NodeSource, type Route, textAnswer } from '../route.js';
 import { sharedRead } from '../shared-read.js';
 import type { DecisionTally } from './decision-tally.js';
+import { addLoginMetrics, type LoginFigures } from './login-metrics.js';
 import { addHostMetrics, addNodeMetrics } from './node-metrics.js';
 import { addPatroniMetrics } from './patroni-metrics.js';
 import { Scrape } from './scrape.js';
@@ -17,6 +18,7 @@ export function metricsRoute(
   tally: DecisionTally,
   readFigures: () => Promise<ServerFigures>,
   hostConditions: () => readonly string[] = () => [],
+  logins: () => LoginFigures = () => ({ logins: [], endDates: [] }),
 ): Route {
   const worker = new WorkerMetrics(tally, source.version);
   const latestFigures = sharedRead(readFigures, figuresKeepMs);
@@ -43,6 +45,7 @@ export function metricsRoute(
         figures !== null,
       );
       addHostMetrics(scrape, hostConditions());
+      addLoginMetrics(scrape, logins());
       worker.addTo(scrape);
     }
     return scrape.answer();

@@ -3,6 +3,7 @@
  * in its own way, so everything is resolved here and handed over explicitly.
  */
 
+import type { X509Certificate } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import pg from 'pg';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
@@ -99,6 +100,10 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
 
 function streamOf(client: pg.Client): Duplex {
   return client.connection.stream;
+}
+
+export function serverCertificatesOf(client: pg.Client): readonly X509Certificate[] {
+  return (streamOf(client) as unknown as ServerStream).serverCertificates();
 }
 
 /** Closes the socket at once, without waiting for the other side, which may be hung. */

@@ -94,7 +94,8 @@ const filesInHome: Readonly<Record<string, string>> = {
   sslrootcert: '.postgresql/root.crt',
 };
 
-function trialConninfo(conninfo: string, home: string | undefined): string {
+/** The conninfo with the files that the server's libpq would use. Throws ConninfoError. */
+export function trialConninfo(conninfo: string, home: string | undefined): string {
   const keywords = resolveKeywords(conninfo);
   const files = Object.entries(home === undefined ? {} : filesInHome)
     .map(([keyword, file]) => [keyword, join(home ?? '', file)] as const)

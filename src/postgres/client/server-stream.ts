@@ -3,6 +3,7 @@
  * negotiates TLS as libpq does and hands on only checked messages. Whatever a server sends can end this
  * connection, but never the process.
  */
+import { X509Certificate } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { appendFile } from 'node:fs';
 import { Socket } from 'node:net';
@@ -198,6 +199,13 @@ export class ServerStream extends EventEmitter {
 
   /** The conninfo decides about keepalives, not the library. */
   setKeepAlive(): void {}
+
+  /** The server's certificate, then its issuers. Empty without TLS. */
+  serverCertificates(): readonly X509Certificate[] {
+    const chain = new Set(this.#socket instanceof TLSSocket ? [this.#socket.getPeerCertificate(true)] : []);
+    for (const one of chain) chain.add(one.issuerCertificate ?? one);
+    return [...chain].flatMap(({ raw }) => (raw === undefined ? [] : [new X509Certificate(raw)]));
+  }
 
   /** For channel binding. */
   getPeerCertificate(): PeerCertificate | undefined {

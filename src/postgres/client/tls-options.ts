@@ -104,13 +104,39 @@ function trustedRoots(found: Keywords): readonly string[] {
   );
 }
 
-/** libpq ignores a missing file. With a directory, verification fails unless there is a list. */
-function revocationLists(found: Keywords): readonly string[] {
+/** The files whose contents expire. They need not exist. */
+export function tlsFiles(found: Keywords): {
+  readonly roots: string;
+  readonly certificate: string;
+  readonly revocations: readonly string[];
+} {
+  const roots = pathOf(found, 'sslrootcert', 'root.crt');
+  return {
+    roots: roots === 'system' ? '' : roots,
+    certificate: found.get('sslcertmode') === 'disable' ? '' : pathOf(found, 'sslcert', 'postgresql.crt'),
+    revocations: revocationFiles(found) ?? [],
+  };
+}
+
+export function revocationFilesIn(directory: string): readonly string[] {
+  return hashedFiles(directory, /^[0-9a-f]{8}\.r\d+$/);
+}
+
+/** Null if the file is missing. libpq then ignores the directory too. */
+function revocationFiles(found: Keywords): readonly string[] | null {
   const directory = found.get('sslcrldir');
   const file = directory ? (found.get('sslcrl') ?? '') : pathOf(found, 'sslcrl', 'root.crl');
-  if (file !== '' && !existsSync(file)) return [];
+  if (file !== '' && !existsSync(file)) return null;
+  return [...(file === '' ? [] : [file]), ...revocationFilesIn(directory ?? '')];
+}
+
+/** With a directory, verification fails unless there is a list. */
+function revocationLists(found: Keywords): readonly string[] {
+  const directory = found.get('sslcrldir');
+  const files = loading('the certificate revocation lists', () => revocationFiles(found));
+  if (files === null) return [];
   const lists = loading('the certificate revocation lists', () =>
-    [...(file === '' ? [] : [file]), ...hashedFiles(directory ?? '', /^[0-9a-f]{8}\.r\d+$/)].flatMap(
+    files.flatMap(
       (path) =>
         readFileSync(path, 'utf8').match(/-----BEGIN X509 CRL-----[^-]*-----END X509 CRL-----/g) ?? [],
     ),

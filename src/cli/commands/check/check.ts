@@ -2,9 +2,10 @@
 
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
-import { type ClusterPoll, pollWithReplicas } from '../../cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { pollFollowing } from '../../cluster/following-probe.js';
 import { tryLogicalPoll } from '../../cluster/logical-poll.js';
+import { pollEndDates, pollWithFreshLogins } from '../../cluster/login-poll.js';
 import { pollMoveFacts, searchBoundsMs } from '../../cluster/move-facts.js';
 import { refuseOtherDatabase } from '../../cluster/registry-place.js';
 import { withStopHint } from '../../cluster/server-down.js';
@@ -74,7 +75,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   });
   const hasObjects = facts.schema.kind === 'extension' || facts.schema.kind === 'migration';
   if (!hasObjects) await refuseOtherDatabase(session);
-  const cluster = hasObjects ? await pollWithReplicas(session) : null;
+  const cluster = hasObjects ? await pollWithFreshLogins(session) : null;
   const { dataDirectory } = settings;
   const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
   const local = { session, settings, facts, postmaster };
@@ -133,7 +134,14 @@ async function withClusterFindings(
 ): Promise<readonly Finding[]> {
   const following = await pollFollowing(cluster, postmaster === null ? null : facts.name);
   const moveFacts = await pollMoveFacts(cluster, searchBoundsMs.thorough);
-  const diagnosis = diagnose({ cluster, servers, reach, following, moveFacts });
+  const diagnosis = diagnose({
+    cluster,
+    servers,
+    reach,
+    following,
+    moveFacts,
+    endDates: await pollEndDates(cluster),
+  });
   const diagnosed = findingsFor('check', diagnosis);
   const master = servers.find(({ inRecovery }) => !inRecovery);
   const found = [

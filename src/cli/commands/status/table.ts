@@ -31,7 +31,11 @@ function headline(status: ClusterStatus, noMaster: string): string {
   const who = isActing
     ? `master ${status.master}${isUnattended ? ' (no worker)' : ''}`
     : `${noMaster} (last: ${status.master ?? 'none'})`;
-  return `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}${status.sync_mode === 'strict' ? ' (strict)' : ''}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed`;
+  const unknown = Math.min(
+    status.nodes.filter(({ reachable }) => !reachable).length,
+    quorum.voters - quorum.held,
+  );
+  return `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}${status.sync_mode === 'strict' ? ' (strict)' : ''}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed${unknown > 0 ? `, ${unknown} unknown` : ''}`;
 }
 
 function pipeState(node: NodeStatus): string {

@@ -144,7 +144,7 @@ function isOfAbsence({ code }: Blocker): boolean {
 }
 
 export function unknownText({ unknown }: Pick<Forecast, 'unknown'>): string {
-  return `whether a failover would succeed is unknown: no connection is free on ${unknown.join(', ')}`;
+  return `whether a failover would succeed is unknown: this command got no session on ${unknown.join(', ')}`;
 }
 
 function laggingOf(

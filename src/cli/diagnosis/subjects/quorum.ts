@@ -2,7 +2,7 @@
 
 import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { unknownVoters, workerStateOf } from '../../cluster/cluster-poll.js';
+import { answerOf, workerStateOf } from '../../cluster/cluster-poll.js';
 import { mixedQuorum, votesOfMaster } from '../../cluster/quorum.js';
 import type { Finding, Level, View } from '../finding.js';
 import { about, condition, findingOf } from '../finding.js';
@@ -63,12 +63,17 @@ function leaseFindings(cluster: ClusterPoll): readonly Finding[] {
   const { master } = cluster.registry;
   const { voters, needed, held } = votesOfMaster(cluster);
   const holds = `${master ?? 'the master'} holds ${held} of ${voters} votes`;
-  if (held >= needed) return [about('ok', null, 'lease', `${holds}, ${needed} needed`)];
+  const unknown = cluster.registry.voters
+    .map(({ name }) => name)
+    .filter((name) => answerOf(cluster, name) === null);
+  const unseen = unknown.length === 0 ? '' : ` (unknown: ${unknown.join(', ')})`;
+  if (held >= needed) return [about('ok', null, 'lease', `${holds}${unseen}, ${needed} needed`)];
   if (workerStateOf(cluster, master ?? '') === null) return [];
-  const unknown = unknownVoters(cluster);
   if (held + unknown.length >= needed) {
-    const text = `whether ${master} holds the ${needed} votes that it needs is unknown: no connection is free on ${unknown.join(', ')}`;
+    const text = `whether ${master} holds the ${needed} votes that it needs is unknown: this command got no session on ${unknown.join(', ')}`;
     return [about('warning', null, 'lease', text)];
   }
-  return [about('problem', null, 'lease', `${holds}, and needs ${needed}`, 'see the log of its worker')];
+  return [
+    about('problem', null, 'lease', `${holds}${unseen}, and needs ${needed}`, 'see the log of its worker'),
+  ];
 }

@@ -1,0 +1,40 @@
+/** What `check` adds to the workers' reports on their logins, which may be a minute old. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { keywordOf } from '../../core/formats/conninfo.js';
+import { withClient } from '../../postgres/client/connect.js';
+import { type EndDate, passwordEndDates, tlsEndDates } from '../../postgres/client/end-dates.js';
+import { loginRetryMs } from '../../postgres/reports/login-report.js';
+import type { Session } from '../connection/session.js';
+import { answered, type ClusterPoll, pollWithReplicas, serverPollDeadlineMs } from './cluster-poll.js';
+
+/** The end dates that this command has seen itself, by the server that it logged in to. */
+export type SeenEndDates = ReadonlyMap<string, readonly EndDate[]>;
+
+export async function pollEndDates(cluster: ClusterPoll): Promise<SeenEndDates> {
+  const servers = [...cluster.nodes, ...(cluster.replicas ?? [])].filter((one) => answered(one) !== null);
+  const roles = servers
+    .filter(({ voter }) => voter.kind === 'node')
+    .flatMap((one) => [one.voter.conninfo, answered(one)?.observation.primaryConninfo ?? ''])
+    .flatMap((conninfo) => keywordOf(conninfo, 'user') ?? []);
+  const options = { applicationName: 'pgkeeper check', connectTimeoutMs: serverPollDeadlineMs };
+  const seen = servers.map(({ voter: { name, kind, conninfo } }) =>
+    withClient(conninfo, options, async (client) => {
+      const dates = [...(await tlsEndDates(client, conninfo, name))];
+      // A delayed replica has the roles of the past.
+      if (name === cluster.registry.master) dates.push(...(await passwordEndDates(client, roles)));
+      for (const one of kind === 'witness' ? await passwordEndDates(client, []) : [])
+        dates.push({ ...one, subject: `${one.subject} on ${name}` });
+      return [[name, dates] as const];
+    }).catch(() => []),
+  );
+  return new Map((await Promise.all(seen)).flat());
+}
+
+/** If a worker reports a failed login, waits for its next attempt: the operator may just have fixed the cause. */
+export async function pollWithFreshLogins(session: Session): Promise<ClusterPoll | null> {
+  const cluster = await pollWithReplicas(session);
+  const servers = [...(cluster?.nodes ?? []), ...(cluster?.replicas ?? [])];
+  if (!servers.some((one) => answered(one)?.logins?.failures.length)) return cluster;
+  await delay(loginRetryMs + 1500);
+  return pollWithReplicas(session);
+}

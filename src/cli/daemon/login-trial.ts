@@ -1,0 +1,121 @@
+/** Opens once each connection that this node would need in a failover, and collects the end dates on the way. */
+import type pg from 'pg';
+import { followConninfo } from '../../core/detection/following.js';
+import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { replicaAsServer, replicaNamed } from '../../core/model/replicas.js';
+import type { Registry, Voter } from '../../core/model/types.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import {
+  type EndDate,
+  passwordEndDates,
+  tlsEndDates,
+  verificationEndDates,
+} from '../../postgres/client/end-dates.js';
+import { classifyFailure, type Failure } from '../../postgres/client/failure.js';
+import { trialConninfo } from '../../postgres/client/receiver-trial.js';
+import type { LoginFailure } from '../../postgres/reports/login-report.js';
+
+export type Login = Pick<LoginFailure, 'server' | 'login'>;
+
+export interface Attempt extends Login {
+  /** Null if the login has worked. */
+  readonly failure: Failure | null;
+  readonly endDates: readonly EndDate[];
+}
+
+export interface TrialPlan {
+  readonly registry: Registry;
+  readonly nodeName: string;
+  readonly ownConninfo: string;
+  /** The home of the server's user, if this process runs as another user. */
+  readonly home: string | undefined;
+  /** If not null, only the logins to these servers are tried. */
+  readonly only: ReadonlySet<string> | null;
+}
+
+const deadlineMs = 10_000;
+const options = {
+  applicationName: 'pgkeeper trial',
+  connectTimeoutMs: deadlineMs,
+  whenFull: 'fail',
+} as const;
+
+/** The servers that a node or replica may have to log in to, itself included. */
+export function serversFor(registry: Registry, name: string): readonly Voter[] {
+  const replica = replicaNamed(registry, name);
+  if (replica === undefined) return registry.nodes;
+  const replicas = [name, replica.upstream ?? ''].flatMap((one) => replicaAsServer(registry, one) ?? []);
+  return [...registry.nodes.filter(({ kind }) => kind === 'node'), ...replicas];
+}
+
+export class LoginTrial {
+  /** The primary_conninfo of each server. It is kept for the time in which the worker's login fails there. */
+  readonly #upstreams = new Map<string, string>();
+
+  /** Never rejects. */
+  async run({ registry, nodeName, ownConninfo, home, only }: TrialPlan): Promise<readonly Attempt[]> {
+    const servers = serversFor(registry, nodeName);
+    const self = servers.find(({ name }) => name === nodeName);
+    if (self === undefined) return [];
+    const local = await attempt({ server: nodeName, login: 'local' }, ownConninfo, async (client) => {
+      await this.#readUpstream(client, nodeName);
+      const roles = [self.conninfo, this.#upstreams.get(nodeName) ?? ''].flatMap(
+        (conninfo) => keywordOf(conninfo, 'user') ?? [],
+      );
+      return [
+        ...(await passwordEndDates(client, roles)),
+        ...(await verificationEndDates(client, self.conninfo)),
+      ];
+    });
+    const attemptsOn = async (target: Voter): Promise<readonly Attempt[]> => {
+      const { name: server, kind, conninfo } = target;
+      const worker = await attempt({ server, login: 'worker' }, conninfo, async (client) => {
+        if (kind === 'node') await this.#readUpstream(client, server);
+        const passwords = kind === 'witness' ? await passwordEndDates(client, []) : [];
+        return passwords.map((one) => ({ ...one, subject: `${one.subject} on ${server}` }));
+      });
+      if (kind === 'witness' || target === self) return [worker];
+      return [worker, ...(await this.#replicate(self, target, home))];
+    };
+    const remote = await Promise.all(servers.filter(({ name }) => only?.has(name) ?? true).map(attemptsOn));
+    return [local, ...remote.flat()];
+  }
+
+  async #readUpstream(client: pg.Client, server: string): Promise<void> {
+    const { rows } = await queryWithDeadline(client, 'show primary_conninfo', [], deadlineMs);
+    this.#upstreams.set(server, (rows[0] as { readonly primary_conninfo: string }).primary_conninfo);
+  }
+
+  /** Uses the conninfo that an election would write. The session asks for no WAL, so no commit counts it. */
+  async #replicate(self: Voter, target: Voter, home: string | undefined): Promise<readonly Attempt[]> {
+    const [ours, theirs] = [self, target].map(({ name }) => this.#upstreams.get(name));
+    if (ours === undefined || (ours === '' && theirs === undefined)) return [];
+    try {
+      const written = followConninfo(self, ours, target, '', theirs);
+      const conninfo = trialConninfo(withKeywords(written, { fallback_application_name: null }), home);
+      const found = await attempt({ server: target.name, login: 'replication' }, conninfo);
+      // A full server has not rejected the login, and this node may have one of its WAL senders already.
+      return found.failure?.message.includes('max_wal_senders') ? [] : [found];
+    } catch {
+      // The server's libpq may accept a conninfo that pgkeeper cannot use.
+      return [];
+    }
+  }
+}
+
+async function attempt(
+  login: Login,
+  conninfo: string,
+  read: (client: pg.Client) => Promise<readonly EndDate[]> = async () => [],
+): Promise<Attempt> {
+  const how = login.login === 'replication' ? ({ replication: true, ownPasswordOnly: true } as const) : {};
+  try {
+    const endDates = await withClient(conninfo, { ...options, ...how }, async (client) => [
+      ...(await tlsEndDates(client, conninfo, login.server).catch(() => [])),
+      ...(await read(client).catch(() => [])),
+    ]);
+    return { ...login, failure: null, endDates };
+  } catch (error) {
+    return { ...login, failure: classifyFailure(error), endDates: [] };
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * How commands learn what a worker's trial logins have found. The worker keeps a session on its server, whose
+ * last statement has the report as a comment. That session is always open, because it could not be opened once
+ * the logins fail.
+ */
+import type pg from 'pg';
+import { oneLine } from '../../text/one-line.js';
+import { queryWithDeadline } from '../client/connect.js';
+import { type EndDate, endDateName } from '../client/end-dates.js';
+import { isWorkerSql } from '../client/worker-role.js';
+
+export const loginReportSession = 'pgkeeper logins';
+/** A login that has failed is tried again after this time. */
+export const loginRetryMs = 5000;
+
+export interface LoginFailure {
+  readonly server: string;
+  /** `local` is the worker's login to its own server. */
+  readonly login: 'local' | 'worker' | 'replication';
+  readonly error: string;
+  /** The server has rejected the login, or this side the server. Otherwise load may be the cause. */
+  readonly isRejected: boolean;
+}
+
+export interface LoginReport {
+  readonly failures: readonly LoginFailure[];
+  /** Only those that are near. */
+  readonly endDates: readonly EndDate[];
+}
+
+export function loginName({ server, login }: Pick<LoginFailure, 'server' | 'login'>): string {
+  if (login === 'local') return 'a new session on its own server';
+  return `a new ${login === 'worker' ? 'session on' : 'replication connection to'} ${server}`;
+}
+
+/** One entry for the servers on which a login fails in the same way. */
+export function grouped(
+  failures: readonly LoginFailure[],
+): readonly (LoginFailure & { readonly servers: readonly string[] })[] {
+  return failures.flatMap((one) => {
+    const alike = failures.filter(({ login, error }) => login === one.login && error === one.error);
+    return alike[0] === one ? [{ ...one, servers: alike.map(({ server }) => server) }] : [];
+  });
+}
+
+const deadlineMs = 3000;
+/** pg_stat_activity shows 1023 bytes of a statement by default. */
+const mostCharacters = 1000;
+const mostErrorCharacters = 160;
+
+type Entry =
+  | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
+  | readonly ['date', EndDate['kind'], string, number];
+
+/** Leaves out the entries that do not fit. The log and the metrics have all. */
+export function reportComment({ failures, endDates }: LoginReport): string {
+  const entries = [
+    ...grouped(failures).map(
+      ({ login, isRejected, error, servers }): Entry => [
+        'failure',
+        login,
+        isRejected,
+        error.slice(0, mostErrorCharacters),
+        ...servers,
+      ],
+    ),
+    ...endDates.map(({ kind, subject, at }): Entry => ['date', kind, subject, at]),
+  ];
+  const kept: Entry[] = [];
+  for (const entry of entries) if (inAscii([...kept, entry]).length <= mostCharacters) kept.push(entry);
+  return inAscii(kept);
+}
+
+/** ASCII passes every server encoding. */
+function inAscii(entries: readonly Entry[]): string {
+  const escaped = (character: string): string =>
+    `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(entries).replace(/[^ -~]/g, escaped);
+}
+
+export async function showLoginReport(client: pg.Client, report: LoginReport): Promise<void> {
+  await queryWithDeadline(client, `select -- ${reportComment(report)}`, [], deadlineMs);
+}
+
+/** Selects the comment, or null. It takes the newest session, because a broken one may linger. */
+export const loginReportSql = `(select substring(a.query from '^select -- (.*)$') from pg_stat_activity a
+    where a.application_name = '${loginReportSession}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
+
+/** A comment that was cut, or that this release cannot read, reports nothing. */
+export function loginReportIn(comment: string | null): LoginReport {
+  const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
+  try {
+    for (const entry of JSON.parse(comment ?? '[]') as readonly Entry[]) {
+      if (entry[0] === 'failure') {
+        const [, login, isRejected, error, ...servers] = entry;
+        for (const server of servers)
+          report.failures.push({ server: oneLine(server), login, isRejected, error: oneLine(error) });
+      } else if (entry[0] === 'date') {
+        const date = { kind: entry[1], subject: oneLine(entry[2]), at: new Date(entry[3]).getTime() };
+        if (endDateName(date) !== undefined && !Number.isNaN(date.at)) report.endDates.push(date);
+      }
+    }
+    return report;
+  } catch {
+    return { failures: [], endDates: [] };
+  }
+}
