@@ -22,6 +22,10 @@ const figures: ServerFigures = {
   slots: [{ name: 'pgkeeper_node_n2', bytes: 700 }],
   replayLags: [{ name: 'n2', seconds: 0.25 }],
 };
+const logins = {
+  logins: [{ server: 'n2', login: 'worker', fails: false }],
+  endDates: [{ kind: 'crl', subject: '/etc/root.crl', at: 1_800_000_000_000 }],
+};
 const sender = {
   name: 'n2',
   state: 'streaming',
@@ -57,7 +61,7 @@ function tallyOf(records: readonly ReasonRecord[]): DecisionTally {
 
 function scraperOf(view: NodeView, read = () => Promise.resolve(figures), clusterName = 'shop') {
   const source = { view: () => view, clusterName: () => clusterName, isLive: () => true, version: '1.2.3' };
-  const route = metricsRoute(source, tallyOf(crashFailover), read);
+  const route = metricsRoute(source, tallyOf(crashFailover), read, undefined, () => logins);
   return async (query = '') => {
     const { status, body } = await route.answer(new URLSearchParams(query), true);
     const text = String(body);
